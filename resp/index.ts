@@ -4,6 +4,7 @@
  * Other folders import from this file only. The library handles bytes, order and limits; it has no notion of commands, keys
  * or the mesh.
  */
+
 export { type AcceptedHandle, acceptFrom } from './accepting.ts'
 export { Args } from './args.ts'
 export { copyBytes, IS_BIG_ENDIAN, moveBytes, viewOf, withView, wordAt } from './bytes.ts'
@@ -18,6 +19,7 @@ export {
   type Outlet,
   type Turns,
 } from './connection.ts'
+export { DiscardingWriter } from './discarding-writer.ts'
 export {
   dropIdleLarge,
   emptyLargePool,
@@ -25,6 +27,7 @@ export {
   keptBytesMax,
   keptCountMax,
   largeBytesMin,
+  limitLargePool,
   takeLarge,
 } from './large-buffers.ts'
 export type { ConnectionLimits, ConnectionStats, OutputLimits } from './limits.ts'

@@ -12,7 +12,7 @@ import { withView } from './bytes.ts'
 export const largeBytesMin = 64 * 1024
 /** Up to this size buffers are powers of two; above it there are four steps per doubling. */
 const coarseBytes = 4 * 1024 * 1024
-/** Limit for all kept buffers together. */
+/** Limit for all kept buffers together, unless `limitLargePool` has lowered it. */
 export const keptBytesMax = 256 * 1024 * 1024
 /** Each use of the pool looks at all kept buffers. */
 export const keptCountMax = 1024
@@ -27,6 +27,12 @@ interface Kept {
 
 let kept: Kept[] = []
 let keptBytes = 0
+let poolBytesMax = keptBytesMax
+
+/** For a process with little memory. Buffers that are kept already go when they are idle. */
+export function limitLargePool(bytes: number): void {
+  poolBytesMax = bytes
+}
 
 /** A buffer of at least `bytes` bytes, with undefined content. */
 export function takeLarge(bytes: number): Buffer {
@@ -45,7 +51,7 @@ export function takeLarge(bytes: number): Buffer {
 
 /** The buffer is no longer used. Small buffers, and those beyond the limits, are left to the garbage collector. */
 export function giveLarge(buffer: Buffer): void {
-  if (buffer.length < largeBytesMin || keptBytes + buffer.length > keptBytesMax) return
+  if (buffer.length < largeBytesMin || keptBytes + buffer.length > poolBytesMax) return
   if (kept.length === keptCountMax) return
   for (const one of kept) if (one.buffer === buffer) return
   kept.push({ buffer, isIdle: false })

@@ -24,8 +24,8 @@ const ZERO = 48
 export interface GrowthLimit {
   /** The length that the writer may reach. */
   lengthMax(writer: ReplyWriter): number
-  /** The writer needs more than that. Throws if the reply has to be stopped. */
-  onExcess(): void
+  /** The writer needs a greater length than that. Throws if the reply has to be stopped. */
+  onExcess(neededLength: number): void
 }
 
 export class ReplyWriter {
@@ -259,7 +259,7 @@ export class ReplyWriter {
   #takeLarge(needed: number): Buffer {
     const old = this.bytes
     const lengthMax = this.#lengthMax()
-    if (needed > lengthMax) this.limit!.onExcess()
+    if (needed > lengthMax) this.limit!.onExcess(needed)
     const ample = needed > lengthMax ? old.length * 2 : Math.min(old.length * 2, lengthMax)
     return takeLarge(Math.max(needed, ample))
   }

@@ -10,12 +10,14 @@ import {
   EVENT_KEY_MISS as NOTIFY_KEY_MISS,
 } from '../config/keyspace-events.ts'
 import type { NodeState } from '../session/node-state.ts'
+import { defaultRequestLimits } from '../session/request-limits.ts'
 import type { Session } from '../session/session.ts'
 import type { WaitOptions } from '../session/waiters.ts'
 import type { EffectLog } from '../store/effects/effect-log.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import { readBigInteger, readFloat, readInteger, WRONG_TYPE } from './arguments.ts'
-import { COLLECTION_BYTES_MAX, refusesGrowth } from './collection-limit.ts'
+import { refusesGrowth } from './collection-limit.ts'
+import { RequestBudget } from './request-budget.ts'
 
 export {
   EVENT_GENERIC as NOTIFY_GENERIC,
@@ -35,6 +37,7 @@ export const WRONG_TYPE_REF = -1
 export interface RunningRow {
   readonly name: string
   readonly flags: number
+  readonly group: string
   readonly effect: 'self' | 'declared' | undefined
   readonly findKeys: unknown
   handler(call: Call): void
@@ -50,6 +53,7 @@ export class Call {
   readonly node: NodeState
   readonly space: Keyspace
   readonly effects: EffectLog
+  readonly budget: RequestBudget
   /** All rows of the node; `commandTableOf` (command-table.ts) returns the full table. */
   readonly table: RowTable
   args: Args
@@ -59,12 +63,14 @@ export class Call {
   /** Physical database of the running command (SWAPDB changes which logical database it is). */
   database = 0
   nowMs = 0
+  /** The last version before the running script, or before its transaction. */
+  versionBeforeRequest = 0
   /** False inside MULTI and in replays: blocking commands reply at once. */
   mayBlock = true
   /** Set by `block`: the client waits and got no reply yet. */
   isBlocked = false
-  /** Infinity in replays: the primary has decided. */
-  collectionBytesMax = COLLECTION_BYTES_MAX
+  /** True at a replica and in log replay: the primary has accepted the command, so no limit may refuse it. */
+  isReplay = false
 
   constructor(
     node: NodeState,
@@ -73,10 +79,12 @@ export class Call {
     session: Session,
     row: RunningRow,
     table: RowTable,
+    limits = defaultRequestLimits(),
   ) {
     this.node = node
     this.space = space
     this.effects = effects
+    this.budget = new RequestBudget(space, effects, limits)
     this.table = table
     this.session = session
     this.args = new Args()

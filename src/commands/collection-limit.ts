@@ -1,6 +1,6 @@
 /**
- * Collection limit [Rule]: a collection travels to another owner in one frame, so a write that would make it too large for that is
- * refused before its first change. This holds for a node that is alone too: it may get peers at any time.
+ * Collection limit [Rule]: a collection is copied as a whole into a snapshot record, or into a frame for another owner. So a write that
+ * would make it larger than `collection-size-limit` is refused before its first change (request-budget.ts, rule 1).
  *
  * The size of a collection is its memory, which is known at any time, and which nearly always exceeds its encoding.
  */
@@ -10,17 +10,16 @@ import type { LargeValue } from '../store/collections/large-value.ts'
 import { TYPE_LIST } from '../store/entry.ts'
 import { valueTypeOf } from '../store/entry-codec.ts'
 import type { Keyspace } from '../store/keyspace.ts'
+import type { RequestBudget } from './request-budget.ts'
 
 /** The part of a call that this rule reads. */
 interface Growth {
   readonly args: Args
   readonly reply: ReplyWriter
   readonly space: Keyspace
-  readonly collectionBytesMax: number
+  readonly budget: RequestBudget
 }
 
-/** With the room for deliveries, it is below `carriedBytesMax` of a frame. */
-export const COLLECTION_BYTES_MAX = 600 * 2 ** 20
 /** Consumers must be able to empty a full stream, so their pending entries may use this much more. */
 const DELIVERIES_SHARE = 1 / 32
 const PENDING_ENTRY_BYTES = 40
@@ -30,12 +29,12 @@ const PACKED_ELEMENT_BYTES = 24
 const ARGUMENT_BYTES = 8
 
 export const TOO_LARGE =
-  'ERR the collection would be larger than 600 MiB, too large to be copied to other nodes: nothing was changed. Remove elements, or split it over several keys.'
+  'ERR the collection would be larger than collection-size-limit, too large to be copied to other nodes: nothing was changed. Remove elements, or split it over several keys.'
 
 /** True if the entry (0: none) cannot take these bytes and the arguments of the request; then the error is replied. */
 export function refusesGrowth(call: Growth, ref: number, moreBytes = 0): boolean {
-  const { args, collectionBytesMax, space } = call
-  const roomBytes = collectionBytesMax - moreBytes - bytesOfRequest(args)
+  const { args, budget, space } = call
+  const roomBytes = budget.limits.collectionBytesMax - moreBytes - bytesOfRequest(args)
   if (ref === 0 ? roomBytes >= 0 : fits(space, ref, roomBytes)) return false
   call.reply.error(TOO_LARGE)
   return true
@@ -43,12 +42,13 @@ export function refusesGrowth(call: Growth, ref: number, moreBytes = 0): boolean
 
 /** The same for a stream that may get a consumer, and so many pending entries. */
 export function refusesDeliveries(call: Growth, ref: number, count: number): boolean {
-  const moreBytes = count * PENDING_ENTRY_BYTES - call.collectionBytesMax * DELIVERIES_SHARE
+  const moreBytes = count * PENDING_ENTRY_BYTES - call.budget.limits.collectionBytesMax * DELIVERIES_SHARE
   return refusesGrowth(call, ref, moreBytes)
 }
 
 /** The same for a result that is to replace a key. It is released if it is refused. */
 export function refusesResult(call: Growth, result: LargeValue): boolean {
+  call.budget.checkResult(result)
   const isRefused = refusesGrowth(call, 0, result.bytes + result.arenaBytes)
   if (isRefused) result.release()
   return isRefused

@@ -47,6 +47,8 @@ const ABOVE_QUERY_LIMIT =
 const ABOVE_BULK_LIMIT = 'ERR an argument is longer than proto-max-bulk-len of its primary: nothing was done'
 /** Neither of these two directives can be lower. */
 const SHORT_REQUEST_BYTES = 2 ** 20
+const FRAME_OVER_BUDGET =
+  'TRYAGAIN earlier requests of this pipeline have used up request-memory-limit: nothing was run'
 const ERROR_MARK = 45
 const MONITOR_ERROR = "ERR Replica can't interact with the keyspace"
 /** Commands that run at once inside MULTI instead of being queued. */
@@ -217,6 +219,7 @@ export class Dispatch {
     const { router } = node
     const { length } = session.writer
     if (router !== null && !this.#route(router, session, row, args)) return
+    if (session.isProxied && router !== null && this.#refusesInFullFrame(router, session, row, args)) return
     const mayRefuse = router !== null && (node.disk !== null || node.replicasMin !== 0)
     if (mayRefuse && this.#refusesWrite(session, row, args)) return
     space.keepsExpired = node.pausedUntilMs !== 0 && (row.flags & READONLY) !== 0
@@ -233,6 +236,15 @@ export class Dispatch {
       (flags & WRITE) === 0 || row.onlyReads?.(args) === true ? undefined : writeRefusal(this.#node)
     if (refusal !== undefined) this.#reject(session, row, refusal)
     return refusal !== undefined
+  }
+
+  /** True: the forwarded request may write, and is refused because the earlier ones of its frame have used up the budget. */
+  #refusesInFullFrame(router: RequestRouter, session: Session, row: CommandRow, args: Args): boolean {
+    const bytesMax = this.#node.requestLimits.memoryBytesMax
+    if (router.turnEffectBytes <= bytesMax && session.writer.length <= bytesMax) return false
+    const isRefused = row.name === 'exec' || row.mayWrite(args)
+    if (isRefused) this.#reject(session, row, FRAME_OVER_BUDGET)
+    return isRefused
   }
 
   /** What would change the users or the settings waits too: the disk may have later ones. */
@@ -266,7 +278,7 @@ export class Dispatch {
       writer.raw(begun, 0, begun.length)
       writeReply()
       try {
-        if (session.transaction !== null) runQueue(node, session, session.transaction, start)
+        if (session.transaction !== null) runQueue(this.#executor.call, session, session.transaction, start)
       } catch (error) {
         this.onFault(session, start, error)
       }

@@ -1,6 +1,6 @@
 /**
  * Execute [Machine]: runs one row for one session, with all that goes with a call: statistics, slow log, the effect of
- * `self` rows, error counts, reply limit. Only replay.ts and the scratch store also call handlers.
+ * `self` rows, error counts, reply limit, memory budget. Only replay.ts and the scratch store also call handlers.
  *
  * Timing: cheap constant-time rows are timed in runs (two clock readings for a whole pipeline of SETs). All other rows
  * are timed one by one, for the slow log and the latency monitor. In scripts, a sample of the short calls is timed.
@@ -19,13 +19,17 @@ import { ADMIN, MAY_WRITE, SKIP_MONITOR, SKIP_SLOWLOG } from './command.ts'
 import type { CommandRow } from './command-row.ts'
 import { trackRead } from './connection/client-tracking.ts'
 import { removeExpiredFieldsOf } from './hashes/expired-fields.ts'
-import { ReplyLimit } from './reply-limit.ts'
+import { isStoppable, ReplyLimit } from './reply-limit.ts'
+import { OVER_BUDGET } from './request-budget.ts'
 
 const RUN_CALLS_MAX = 256
 const SMALL_REQUEST_BYTES = 65536
 const ERROR_MARK = 45
 /** So many keys of one request count for the hot keys. */
 const NOTED_KEYS_MAX = 16
+/** A write that has taken longer than this, and than sending its value would, is replicated as its result. */
+const EXPENSIVE_US = 10_000
+const SENT_BYTES_PER_US = 20
 
 export class Executor {
   readonly call: Call
@@ -33,8 +37,6 @@ export class Executor {
   /** First clock reading since the client's turn began (0: none yet), and the latest one. */
   firstUs = 0
   lastUs = 0
-  /** The last version before the running script, or before its transaction. */
-  versionBeforeRequest = 0
   readonly #node: NodeState
   #runRow: CommandRow | null = null
   #runCalls = 0
@@ -133,6 +135,7 @@ export class Executor {
       else this.#executeTimed(call, row, args)
     } catch (error) {
       if (!this.replyLimit.takes(error, before)) throw error
+      if (isInner && row.mayWrite(args)) call.budget.isExceeded = true
     }
     if (writer.length > before && writer.bytes[before] === ERROR_MARK) this.#countError(row, session, before)
     if (tracking.isOn) this.#track(session.caller ?? session, row, args)
@@ -169,11 +172,23 @@ export class Executor {
     return refusal === undefined
   }
 
+  /** For each command of a transaction or script. A read is limited by its reply. False: the error is replied. */
+  #fitsBudget(session: Session, row: CommandRow, args: Args): boolean {
+    const { budget } = this.call
+    if (budget.admitsNextCommand() || isStoppable(row, args)) return true
+    budget.isExceeded = true
+    session.writer.error(OVER_BUDGET)
+    return false
+  }
+
   /** Runs a queued row inside EXEC, then restores the call's fields for the EXEC itself. */
   executeQueued(session: Session, row: CommandRow, args: Args): void {
     const call = this.call
     const { args: outerArgs, row: outerRow } = call
-    if (this.admitsQueued(session, row, args)) this.serve(session, row, args, false)
+    const before = session.writer.length
+    if (this.admitsQueued(session, row, args) && this.#fitsBudget(session, row, args))
+      this.serve(session, row, args, false)
+    if (!isStoppable(row, args)) call.budget.countReply(session.writer.length - before)
     call.args = outerArgs
     call.row = outerRow
     call.mayBlock = true
@@ -183,6 +198,7 @@ export class Executor {
   /** Runs a command of a script. The monitors of the node that runs the script see it. */
   executeForScript(session: Session, row: CommandRow, args: Args): void {
     session.replyStart = session.writer.length
+    if (!this.#fitsBudget(session, row, args)) return
     this.execute(session, row, args, false)
     const { monitors } = this.#node
     if (monitors.isWatched && (row.flags & ADMIN) === 0) monitors.feed(session, args, this.call.nowMs, 'lua')
@@ -234,7 +250,10 @@ export class Executor {
 
   #executeTimed(call: Call, row: CommandRow, args: Args): void {
     this.endTurn()
-    if (this.#depth++ === 0 && this.#suspended === null) this.versionBeforeRequest = call.space.hlc.last
+    if (this.#depth++ === 0 && this.#suspended === null) {
+      call.versionBeforeRequest = call.space.hlc.last
+      call.budget.beginRequest()
+    }
     const session = call.session
     const startUs = this.#readUs()
     try {
@@ -267,12 +286,13 @@ export class Executor {
     const changesBefore = call.space.changes
     const effectsBefore = call.effects.count
     const versionBefore = call.space.hlc.last
+    call.budget.reservedBytes = 0
     this.replyLimit.isRunning = true
     row.handler(call)
     this.replyLimit.isRunning = false
     if (this.#node.scripting.long !== null) this.#noteSuspended(effectsBefore, versionBefore)
     if (call.space.changes !== changesBefore) {
-      if (row.isSelfEffect && call.effects.isOn) call.effects.self(call.database, args)
+      if (row.isSelfEffect && call.effects.isOn) this.#recordSelfEffect(call, row, args)
       // Passing a version allocates: commands with one effect skip the call.
       else if (call.effects.count - effectsBefore > 1) call.effects.endCommand(effectsBefore, versionBefore)
       return
@@ -281,6 +301,15 @@ export class Executor {
     if (router === null) return
     if ((row.flags & MAY_WRITE) === 0 && call.session.readLevel === 'one' && !router.confirmsReads) return
     if (!call.isBlocked && reply.bytes[before] !== ERROR_MARK) router.onUnchanged(call.session, row, args)
+  }
+
+  /** Every replica and every restart would repeat the work of an expensive request. Commands that are timed in runs are cheap. */
+  #recordSelfEffect(call: Call, row: CommandRow, args: Args): void {
+    const startUs = this.lastUs
+    const excessUs = row.isTimedInRuns ? 0 : this.#readUs() - startUs - EXPENSIVE_US
+    const ref = excessUs > 0 ? call.peek(1) : 0
+    if (ref !== 0 && call.space.entries.bytesOf(ref) < excessUs * SENT_BYTES_PER_US) call.effects.put(ref)
+    else call.effects.self(call.database, args)
   }
 
   #noteSuspended(effectCount: number, version: number): void {

@@ -6,13 +6,14 @@
  *   base-mismatch   not applied: `refusal` says whether the base version is missing or a newer version is here
  *   broken          not a valid effect; nothing was changed, and the bytes after it cannot be trusted
  *
- * A replayed effect sends no reply and no keyspace event, changes no statistics and wakes no blocked client. Only
- * clients that WATCH the key are told.
+ * A replayed effect builds no reply, is subject to no limit of this node, sends no keyspace event, changes no statistics and
+ * wakes no blocked client. Only clients that WATCH the key are told.
  */
 
-import { Args } from '../../resp/index.ts'
+import { Args, DiscardingWriter, SlabPool } from '../../resp/index.ts'
 import type { NodeState } from '../session/node-state.ts'
 import { ownSession } from '../session/own-session.ts'
+import { replayLimits } from '../session/request-limits.ts'
 import { ByteReader } from '../store/byte-writer.ts'
 import { decide, type Incoming } from '../store/conflict-rule.ts'
 import {
@@ -52,8 +53,6 @@ export type ReplayRefusal = 'gap' | 'ahead'
 const HEAD_BYTES = 9
 /** Bytes of an Origin (effect-log.ts): the key that a TAKE effect reads its value from. */
 const ORIGIN_BYTES = 14
-/** The buffer of a longer reply goes back to its pool. */
-const KEPT_REPLY_BYTES = 4096
 /** Suffix of a temporary key: holds a new value until all its bytes have proved valid. */
 export const STAGING_MARK = Buffer.from('\0staging', 'latin1')
 
@@ -104,8 +103,9 @@ export class Replay {
     this.#keyState = new KeyState(node.space)
     // This effect log stays off: replayed effects were recorded at their primary and must not be recorded again.
     const silent = new EffectLog(node.space)
-    this.#call = new Call(node, node.space, silent, ownSession(), table.rows[0]!, table)
-    this.#call.collectionBytesMax = Number.POSITIVE_INFINITY
+    const session = ownSession(new DiscardingWriter(new SlabPool()))
+    this.#call = new Call(node, node.space, silent, session, table.rows[0]!, table, replayLimits())
+    this.#call.isReplay = true
     const touch = (database: number, ref: number): void => {
       if (node.watches.keyCount !== 0) node.watches.onEntryTouched(database, ref)
       // Repair may change a key at its primary.
@@ -363,8 +363,7 @@ export class Replay {
     call.nowMs = this.#space.nowMs
     call.mayBlock = false
     call.row.handler(call)
-    if (call.reply.length > KEPT_REPLY_BYTES) call.reply.reset(true)
-    else call.reply.truncate(0)
+    call.reply.truncate(0)
     return this.#space.changes === changes ? this.#refuse('gap') : 'applied'
   }
 

@@ -1,11 +1,12 @@
 /**
  * Reply limit [Machine]: stops a request that only reads when its reply grows longer than `proto-max-reply-len`. A command that
  * may have written is not stopped: its client has to learn the result. If such a command can repeat a value at will, it asks
- * `isReplyFull` and ends early.
+ * `isReplyFull` and ends early, or calls `reserveReply` before its first change.
  */
-import type { GrowthLimit, ReplyWriter } from '../../resp/index.ts'
-import type { Call } from './call.ts'
-import { READONLY, WRITE } from './command.ts'
+import type { Args, GrowthLimit, ReplyWriter } from '../../resp/index.ts'
+import type { Call, RunningRow } from './call.ts'
+import { ADMIN, READONLY, WRITE } from './command.ts'
+import { CommandStopped } from './request-budget.ts'
 
 export const REPLY_TOO_LONG = 'ERR the reply would be longer than proto-max-reply-len allows'
 /** The limit for clients of the HTTP port, at whichever node their request runs, and for a read that has failed over. */
@@ -16,9 +17,6 @@ const TOO_LONG_TO_REPEAT =
 
 /** For the lines around a value of the greatest length, and for room that is reserved and not used. */
 const MARGIN_BYTES = 65_536
-
-/** Thrown through a handler that has changed nothing. */
-class Stopped extends Error {}
 
 export class ReplyLimit implements GrowthLimit {
   isRunning = false
@@ -35,27 +33,34 @@ export class ReplyLimit implements GrowthLimit {
     return call.session.replyStart + replyBytesMax(call) + MARGIN_BYTES
   }
 
-  onExcess(): void {
+  onExcess(neededLength: number): void {
     const call = this.#call
-    const { args, node, reply, row, session } = call
-    const isRead = (row.flags & READONLY) !== 0 || ((row.flags & WRITE) !== 0 && !row.mayWrite(args))
-    if (!isRead) return
-    // What could be stored can be read, unless an operator has said otherwise.
-    const isOneValue = reply.length === session.replyStart
+    const { args, budget, node, reply, row, session } = call
+    if (!isStoppable(row, args)) return
+    // What can be stored can be read, unless an operator has said otherwise.
+    const valueBytesMax = Math.max(budget.limits.stringBytesMax, budget.limits.collectionBytesMax)
+    const isOneValue =
+      reply.length === session.replyStart && neededLength - reply.length <= valueBytesMax + MARGIN_BYTES
     if (isOneValue && node.config.source('proto-max-reply-len') === 'default' && !hasShortReplies(call))
       return
     stopReply(call)
   }
 
-  /** True if the error is this limit's. The client then gets an error in place of the partial reply. */
+  /** True if the error has stopped a command, for its reply or its budget. The client then gets an error in place of the partial reply. */
   takes(error: unknown, replyFrom: number): boolean {
     this.isRunning = false
-    if (!(error instanceof Stopped)) return false
+    if (!(error instanceof CommandStopped)) return false
     const { reply } = this.#call
     reply.truncate(replyFrom)
     reply.error(error.message)
     return true
   }
+}
+
+/** True if the request changes nothing. Commands such as INFO and COMMAND DOCS are among them, but have no flag that says so. */
+export function isStoppable(row: RunningRow, args: Args): boolean {
+  if ((row.flags & WRITE) !== 0) return !row.mayWrite(args)
+  return (row.flags & READONLY) !== 0 || (row.group === 'server' && (row.flags & ADMIN) === 0)
 }
 
 function hasShortReplies({ session }: Call): boolean {
@@ -70,8 +75,13 @@ export function replyBytesMax(call: Call): number {
 /** Ends a command that has changed nothing yet with the error of the limit. */
 export function stopReply(call: Call): never {
   const isShort = hasShortReplies(call) && replyBytesMax(call) === SHORT_REPLY_BYTES_MAX
-  if (!isShort) throw new Stopped(REPLY_TOO_LONG)
-  throw new Stopped(call.session.hasFailedOver ? TOO_LONG_TO_REPEAT : RESPONSE_TOO_LONG)
+  if (!isShort) throw new CommandStopped(REPLY_TOO_LONG)
+  throw new CommandStopped(call.session.hasFailedOver ? TOO_LONG_TO_REPEAT : RESPONSE_TOO_LONG)
+}
+
+/** For a write that can repeat a value at will: stops it, before its first change, if it would reply with too many bytes. */
+export function reserveReply(call: Call, bytes: number): void {
+  if (bytes > MARGIN_BYTES && !call.isReplay && bytes > replyBytesMax(call)) stopReply(call)
 }
 
 export function isReplyFull(call: Call): boolean {

@@ -330,7 +330,13 @@ export class Config {
     for (const slot of this.slots.values()) {
       const { row } = slot
       if (row.memoryShare === undefined || slot.source !== 'default') continue
-      const text = String(shareOf(this.memoryBytes, row.memoryShare, Number(row.default)))
+      // A default of 0 means no limit.
+      const bytes = shareOf(
+        this.memoryBytes,
+        row.memoryShare,
+        Number(row.default) || Number.POSITIVE_INFINITY,
+      )
+      const text = Number.isFinite(bytes) ? String(bytes) : row.default
       if (text === slot.value.text) continue
       this.assign(row, text, 'default')
       slot.needsLine = true

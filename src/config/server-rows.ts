@@ -76,10 +76,14 @@ export const serverRows = [
     name: 'client-query-buffer-limit',
     type: 'bytes',
     default: '1073741824',
+    // Half as much again as the longest string. The node that forwards a request holds about six copies of it.
+    memoryShare: 3 / 64,
     min: 1048576,
     max: INT64_MAX,
     isMutable: true,
-    doc: 'Bytes of unfinished request one client may have; above it the client is closed. Must exceed the largest value you store.',
+    doc:
+      'Bytes of unfinished request one client may have; above it the client is closed. Must exceed the largest value you store. ' +
+      'If it is not set, it is at most 3/64 of the memory of the node (see docs/run/deploy.md).',
   },
   {
     name: 'client-output-buffer-limit',
@@ -95,10 +99,36 @@ export const serverRows = [
     name: 'proto-max-bulk-len',
     type: 'bytes',
     default: '536870912',
+    memoryShare: 1 / 32,
     min: 1048576,
     max: INT64_MAX,
     isMutable: true,
-    doc: 'The longest single argument of a request, and so the largest string value.',
+    doc: 'The longest single argument of a request, and so the largest string value. If it is not set, it is at most 1/32 of the memory of the node.',
+  },
+  {
+    name: 'collection-size-limit',
+    type: 'bytes',
+    default: String(600 * 2 ** 20),
+    memoryShare: 1 / 8,
+    min: 2 ** 20,
+    // A collection travels to another node in one frame.
+    max: 600 * 2 ** 20,
+    isMutable: true,
+    doc:
+      'The largest list, set, sorted set, hash or stream. A write that would make one larger is refused, because snapshots and transfers ' +
+      'to other nodes copy a key as a whole. If it is not set, it is at most an eighth of the memory of the node.',
+  },
+  {
+    name: 'request-memory-limit',
+    type: 'bytes',
+    default: '0',
+    memoryShare: 1 / 16,
+    min: 0,
+    max: INT64_MAX,
+    isMutable: true,
+    doc:
+      'Memory that one command, transaction or script may allocate for new values and intermediate results. A request that needs more ' +
+      'gets an error. 0 is no limit. If it is not set, it is a sixteenth of the memory of the node, if that is limited.',
   },
   {
     name: 'proto-max-reply-len',

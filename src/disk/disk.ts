@@ -49,6 +49,8 @@ export interface StoredNode {
 const RESERVE = 'reserve'
 /** Of changes that are only in memory: those of a long script, or those that the disk does not take. */
 export const BACKLOG_BYTES_MAX = 2 ** 30
+/** Of the memory of the node: how far the keys may exceed `maxmemory` when an automatic snapshot begins. */
+const SNAPSHOT_EXCESS_SHARE = 1 / 8
 const TICK_MS = 500
 const NOTHING = Buffer.alloc(0)
 
@@ -91,6 +93,7 @@ export class Disk implements NodeDisk {
   #hasReserve = false
   /** The calls of `requestSnapshot`, and how many of them came before the last complete snapshot began. */
   readonly #snapshotRequests = { made: 0, served: 0 }
+  #isSnapshotPostponed = false
   /** The replies that `holdReply` holds, and the ticket of the last ones. */
   readonly #held = { connections: [] as SessionConnection[], places: [] as number[], tickets: [] as number[] }
 
@@ -394,7 +397,24 @@ export class Disk implements NodeDisk {
     if (!this.#hasReserve && spareBytes > limits.marginBytes + limits.reserveBytes) this.#makeReserve()
     this.#setFull(spareBytes < limits.marginBytes || !this.#hasReserve || log.isStuck)
     const mayBegin = spareBytes > 0 && this.#ports.monotonicMs() >= this.#saves.retryMs
-    if (mayBegin && this.#isSnapshotDue(snapshotBytes)) this.save()
+    if (mayBegin && this.#isSnapshotDue(snapshotBytes) && this.#hasMemoryForSnapshot()) this.save()
+  }
+
+  /**
+   * A snapshot copies each key as a whole. Requests cannot take a node this far above `maxmemory`, but files that were written under
+   * higher limits can, with a single value. Its copy would get the node killed at every start, before anyone could delete the key.
+   */
+  #hasMemoryForSnapshot(): boolean {
+    const { config, log, space } = this.#node.state
+    const [usedBytes, maxmemory] = [space.usedBytes(), config.number('maxmemory')]
+    const hasMemory = maxmemory === 0 || usedBytes <= maxmemory + config.memoryBytes * SNAPSHOT_EXCESS_SHARE
+    if (!hasMemory && !this.#isSnapshotPostponed)
+      log.warning(
+        'snapshots are postponed, because the keys take far more memory than maxmemory: delete large keys (redis-cli --bigkeys finds them), or raise maxmemory',
+        { usedBytes, maxmemory },
+      )
+    this.#isSnapshotPostponed = !hasMemory
+    return hasMemory
   }
 
   /** An entry takes about as much on the disk as in memory. */

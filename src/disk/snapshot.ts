@@ -51,6 +51,8 @@ export class Snapshot {
   #slot = 0
   #cursor = 0
   #isAtTombstones = false
+  /** False: the disk has refused a record. */
+  #hasRoom = true
 
   constructor(parts: SnapshotParts, done: (isSaved: boolean) => void) {
     this.#parts = parts
@@ -103,8 +105,8 @@ export class Snapshot {
     const { limits, log } = this.#parts
     const [record, writer] = [this.#record, this.#writer!]
     while (record.length < limits.stepBytes && this.#slot < SLOT_COUNT) this.#walk()
-    const isWritten = writer.append(record, ++this.#recordCount, 0)
-    beginRecord(record)
+    this.#endRecord()
+    const isWritten = this.#hasRoom
     log.isWalking = isWritten && this.#slot < SLOT_COUNT
     if (!isWritten) this.#giveUp()
     else if (!log.isWalking) this.#finish(log.requestSync())
@@ -115,14 +117,23 @@ export class Snapshot {
     }
   }
 
+  #endRecord(): void {
+    this.#hasRoom &&= this.#writer!.append(this.#record, ++this.#recordCount, 0)
+    beginRecord(this.#record)
+  }
+
   #walk(): void {
-    const { space } = this.#parts
+    const { limits, space } = this.#parts
     const { index, tombstones } = space
     const [out, refs] = [this.#record, this.#refs]
     empty(refs)
     if (!this.#isAtTombstones) {
       this.#cursor = index.walk(this.#slot, this.#cursor, KEYS_AT_ONCE, refs)
-      for (let at = 0; at < refs.length; at++) writeLiving(space, refs[at]!, out)
+      for (let at = 0; at < refs.length; at++) {
+        // Large keys get a record each, so that no more than one of them is in memory twice.
+        if (out.length > limits.syncBytes) this.#endRecord()
+        writeLiving(space, refs[at]!, out)
+      }
       this.keyCount += refs.length
     } else if (tombstones !== null) {
       this.#cursor = tombstones.walk(this.#slot, this.#cursor, KEYS_AT_ONCE, refs)

@@ -12,13 +12,14 @@
  *               only while no unsynced one is older than a second: otherwise a slow disk would put more than a second at risk
  */
 import { assertionFailed } from '../assertion.ts'
-import { writeLiving } from '../replication/writes/entry-transfer.ts'
+import { writeKeyState } from '../replication/writes/entry-transfer.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { Pause } from '../scheduling/pause.ts'
 import { dropFirst } from '../scheduling/reused-lists.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import type { EffectRoute } from '../store/effects/effect-log.ts'
 import type { Journal } from '../store/journal.ts'
+import { KeyState } from '../store/key-state.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import { DROP_SLOT, FLUSH, FORGET, RESET, type Section, writeSection } from './operations.ts'
 import { beginRecord, HEADER_BYTES, type RecordWriter } from './records.ts'
@@ -83,6 +84,8 @@ export class WriteAheadLog implements Journal, EffectRoute {
   /** The batch that holds effects which are not copied yet, from this byte on. */
   #batch: ByteWriter | null = null
   #batchFrom = 0
+  /** The keys of `onTaken` in the open record: the number of the database as one character, then the name. */
+  readonly #takenKeys = new Set<string>()
 
   constructor(parts: LogParts) {
     this.#parts = parts
@@ -153,9 +156,30 @@ export class WriteAheadLog implements Journal, EffectRoute {
     this.#out.raw(bytes, start, end)
   }
 
-  /** The walk may have seen the new key before this change, and the old one after it. Then the value would be in neither. */
+  /**
+   * The walk may have seen the new key before this change, and the old one after it. Then the value would be in neither. So the record
+   * ends with the value: once for each key, however often a transaction renames it.
+   */
   onTaken(ref: number): void {
-    if (this.isWalking) writeLiving(this.#parts.space, ref, this.#out)
+    if (!this.isWalking) return
+    const { entries } = this.#parts.space
+    const start = entries.keyStart(ref)
+    const key = entries.keyBuffer(ref).toString('latin1', start, start + entries.keyLength(ref))
+    this.#takenKeys.add(String.fromCharCode(entries.databaseOf(ref)) + key)
+    this.onChanged()
+  }
+
+  #writeTakenKeys(): void {
+    const { space } = this.#parts
+    const keyState = new KeyState(space)
+    for (const name of this.#takenKeys) {
+      const bytes = Buffer.from(name, 'latin1')
+      keyState.look(bytes[0]!, bytes, 1, bytes.length)
+      // The key may have expired since, and the snapshot may have an older value of it.
+      if (!writeKeyState(space, keyState, bytes[0]!, bytes, 1, bytes.length, this.#open))
+        this.onForgotten(bytes[0]!, bytes, 1, bytes.length)
+    }
+    this.#takenKeys.clear()
   }
 
   onForgotten(database: number, key: Uint8Array, start: number, end: number): void {
@@ -291,6 +315,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
     if (this.isStuck) assertionFailed('Records are written in their order.')
     this.copyEffects()
     const record = this.#open
+    if (this.#takenKeys.size > 0) this.#writeTakenKeys()
     for (const section of this.#parts.sections) if (section.hasChanged) writeSection(section, record, false)
     this.#closed++
     if (this.#isDirty) this.#lastChange = this.#closed

@@ -2,13 +2,15 @@
  * Settings [Table]: which part of the node reads which directive. Applied once at start and again after each CONFIG SET, so
  * no hot path reads the configuration.
  */
-import type { OutputLimits, ServerLimits } from '../../resp/index.ts'
+import { keptBytesMax, limitLargePool, type OutputLimits, type ServerLimits } from '../../resp/index.ts'
+import { shareOf } from '../config/container-memory.ts'
 import type { Config, DirectiveName } from '../config/index.ts'
 import type { LogLevel } from '../log/log.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { Defragmentation } from '../store/memory/defragmentation.ts'
+import { carriedBytesMax } from '../transport/frame.ts'
 
 /** The parts of a node that directives change. */
 export interface AdjustedNode {
@@ -113,6 +115,18 @@ const SETTINGS: readonly Setting[] = [
       node.serverLimits.parser.queryBytesMax = config.number('client-query-buffer-limit')
       node.serverLimits.parser.bulkBytesMax = config.number('proto-max-bulk-len')
     },
+  },
+  {
+    directives: ['proto-max-bulk-len', 'collection-size-limit', 'request-memory-limit'],
+    apply: ({ state: { requestLimits } }, config) => {
+      requestLimits.stringBytesMax = Math.min(config.number('proto-max-bulk-len'), carriedBytesMax)
+      requestLimits.collectionBytesMax = config.number('collection-size-limit')
+      requestLimits.memoryBytesMax = config.number('request-memory-limit') || Number.POSITIVE_INFINITY
+    },
+  },
+  {
+    directives: ['maxmemory'],
+    apply: (_node, config) => limitLargePool(shareOf(config.memoryBytes, 1 / 8, keptBytesMax)),
   },
   {
     directives: ['proto-max-reply-len'],

@@ -4,8 +4,8 @@
  *
  * A node that is not, or no longer, the primary replies so and has run nothing: its requests are routed again, a few times,
  * in order (client-order.ts). If no reply comes, a write may have been run, and its client is told so. A read is routed again, but it may
- * be what has ended its primary. So it goes to one other node at most, with a mark. That node runs only plain reads (router.ts),
- * and only up to a short reply (reply-limit.ts).
+ * be what has ended its primary. So it goes to one other node at most, only if it is short, and with a mark. That node runs only
+ * plain reads (router.ts), and only up to a short reply (reply-limit.ts).
  *
  * A mesh that is together tells of an open outcome as a Redis does that dies: it closes the connection. Every library is
  * prepared for that, whereas an unknown error ends a worker of Celery. But first it asks whether the write has left any trace
@@ -112,7 +112,7 @@ const OVERLOADED_TRIES_MAX = 2
 const SPARES_MAX = 64
 const SPARE_ITEMS_MAX = 4096
 const RESENDS_MAX = 64
-/** A longer write may have taken the last memory of its primary. */
+/** A longer request may have taken the last memory of its primary. */
 const REPEATED_BYTES_MAX = 2 ** 20
 /** Clients share this many counters of open requests. */
 const CLIENT_COUNTERS = 4096
@@ -480,7 +480,8 @@ export class Forwards {
     const hasRunMaybe = outcome.kind === 'answer' || (outcome.kind === 'failed' && outcome.hasRunMaybe)
     if (item.isWrite && hasRunMaybe) return this.#failOpen(item)
     if (hasRunMaybe) {
-      if (isFailover(item.tries, frame.peerId)) return this.#fail(item, NOT_REPEATED_REPLY)
+      const isLong = item.end - item.start > REPEATED_BYTES_MAX
+      if (isLong || isFailover(item.tries, frame.peerId)) return this.#fail(item, NOT_REPEATED_REPLY)
       return this.#again(frame, { ...item, tries: { ...item.tries, silentId: frame.peerId } })
     }
     const isOverloaded = outcome.kind === 'failed' && outcome.isOverloaded

@@ -83,6 +83,7 @@ export class Router implements RequestRouter {
   readonly #scripts: ScriptRouting
   /** The client whose request is being resumed, now that its earlier ones have their replies. */
   #caughtUp: Session | null = null
+  #effectBytesAtTurnStart = 0
 
   constructor(parts: RouterParts) {
     this.#parts = parts
@@ -101,6 +102,10 @@ export class Router implements RequestRouter {
   /** One node is the primary of all slots, and that does not depend on chance (slot-rule.ts). */
   get isTogether(): boolean {
     return isTogether(this.#parts.roles)
+  }
+
+  get turnEffectBytes(): number {
+    return this.#parts.call.effects.recordedBytes - this.#effectBytesAtTurnStart
   }
 
   get confirmsReads(): boolean {
@@ -197,6 +202,7 @@ export class Router implements RequestRouter {
     lease.look()
     if (leases.count > 0) leases.look(lease.lookedMs, call.nowMs)
     this.#barriers.readSlot = -1
+    this.#effectBytesAtTurnStart = call.effects.recordedBytes
     this.forgetWritten()
   }
 

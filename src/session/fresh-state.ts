@@ -28,6 +28,7 @@ import { renewLogins } from './logins.ts'
 import { SingleNodeMesh } from './lone-mesh.ts'
 import { Monitors } from './monitors.ts'
 import type { NodePorts, NodeState } from './node-state.ts'
+import { defaultRequestLimits } from './request-limits.ts'
 import type { Scripting } from './scripting.ts'
 import { SlowLog } from './slow-log.ts'
 import { Statistics } from './statistics.ts'
@@ -97,6 +98,7 @@ export function freshState(
     pausesWritesOnly: false,
     pausesPeersFromMs: 0,
     isActiveExpireOn: true,
+    requestLimits: defaultRequestLimits(),
     replicasMin: 0,
     isShuttingDown: false,
     isDraining: false,

@@ -29,6 +29,7 @@ import type { LatencyMonitor } from './latency-monitor.ts'
 import type { MeshInterface } from './mesh-interface.ts'
 import type { Monitors } from './monitors.ts'
 import type { OtherNodes } from './other-nodes.ts'
+import type { RequestLimits } from './request-limits.ts'
 import type { ReplicaCounter, RequestGuard, RequestRouter } from './request-router.ts'
 import type { Scripting } from './scripting.ts'
 import type { Session } from './session.ts'
@@ -177,6 +178,7 @@ export interface NodeState {
   guard: RequestGuard | null
   /** Null: the node is not part of a mesh. */
   replicas: ReplicaCounter | null
+  readonly requestLimits: RequestLimits
   /** min-replicas-to-write; 0: off. */
   replicasMin: number
   /** Passes published messages to subscribers on other nodes; null while there are no other nodes. */

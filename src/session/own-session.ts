@@ -33,8 +33,8 @@ const NOWHERE: SessionConnection = {
   certificateName: '',
 }
 
-export function ownSession(): Session {
-  const session = new Session(0, new ReplyWriter(new SlabPool()), NOWHERE, 0)
+export function ownSession(writer = new ReplyWriter(new SlabPool())): Session {
+  const session = new Session(0, writer, NOWHERE, 0)
   session.isAuthenticated = true
   return session
 }

@@ -72,6 +72,8 @@ export interface RequestRouter {
   readonly hasWritten: boolean
   /** Writes outside a client's request (expiry, eviction, a woken client that has disconnected): no reply waits for them. */
   forgetWritten(): void
+  /** The effects since `onTurnStart`. */
+  readonly turnEffectBytes: number
   onTurnStart(): void
   onTurnEnd(session: Session): void
   /** CLIENT UNBLOCK; false: the session does not wait on another node. */

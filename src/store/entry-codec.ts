@@ -54,6 +54,8 @@ export function copyEntry(
 
 export function writeEntry(space: Keyspace, ref: number, out: ByteWriter): void {
   const valueType = valueTypeOf(space, ref)
+  // Growing step by step would take twice the memory for a large collection.
+  if (space.entries.isLarge(ref)) out.reserve(space.entries.bytesOf(ref))
   out.u8(valueType.type)
   out.f64(space.entries.expiryOf(ref))
   valueType.write(space, ref, out)

@@ -1,14 +1,14 @@
 /* No command makes a collection that no frame could carry. The limit is lowered here, and the node is alone. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { COLLECTION_BYTES_MAX } from '../../src/commands/collection-limit.ts'
+import { defaultRequestLimits } from '../../src/session/request-limits.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { writeEntry } from '../../src/store/entry-codec.ts'
 import { carriedBytesMax } from '../../src/transport/frame.ts'
 import { NodeStage } from './node-stage.ts'
 
 const LIMIT_BYTES = 32_768
-const TOO_LARGE = /-ERR the collection would be larger than 600 MiB/
+const TOO_LARGE = /-ERR the collection would be larger than collection-size-limit/
 const LONG = 'x'.repeat(500)
 
 /**
@@ -48,7 +48,7 @@ function withGroup(request: string): string[] {
 
 function smallStage(): NodeStage {
   const stage = new NodeStage({ 'set-max-intset-entries': '100000' })
-  stage.node.executor.call.collectionBytesMax = LIMIT_BYTES
+  stage.node.state.requestLimits.collectionBytesMax = LIMIT_BYTES
   return stage
 }
 
@@ -77,7 +77,7 @@ test('every way to grow a collection is refused before its encoding is too long 
     }
     const bytes = encodedBytesOf(stage)
     assert.ok(
-      bytes > 1000 && bytes <= (LIMIT_BYTES * carriedBytesMax) / COLLECTION_BYTES_MAX,
+      bytes > 1000 && bytes <= (LIMIT_BYTES * carriedBytesMax) / defaultRequestLimits().collectionBytesMax,
       `${last}: ${bytes}`,
     )
   }
@@ -95,7 +95,7 @@ test('pending entries count, in all groups of a stream', () => {
 
 test('a full list or stream can be emptied, and then grows again', () => {
   const stage = smallStage()
-  stage.node.executor.call.collectionBytesMax = 8 * LIMIT_BYTES
+  stage.node.state.requestLimits.collectionBytesMax = 8 * LIMIT_BYTES
   say(stage, 'XGROUP CREATE stream g 0 MKSTREAM')
   for (const request of ['RPUSH list $', 'XADD stream * a $']) while (!TOO_LARGE.test(say(stage, request)));
   assert.doesNotMatch(say(stage, 'LMOVE list list LEFT RIGHT'), TOO_LARGE)

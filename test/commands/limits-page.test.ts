@@ -194,6 +194,27 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
     'a read command is stopped when its reply grows too long, on any node; a pop is not',
   ],
   [
+    'memory that a command, transaction or script allocates',
+    '`request-memory-limit`',
+    'refused; a mesh rolls back the earlier writes of a transaction or script',
+    'commands/request-budget',
+    'no command exceeds the limits with huge offsets and counts or repeated arguments, alone or repeated',
+  ],
+  [
+    'effects or replies of the requests in one forwarded frame',
+    '`request-memory-limit`',
+    'further writes of the frame are refused with -TRYAGAIN',
+    'routing/long-requests',
+    'writes of a forwarded pipeline are refused once the earlier ones have used up the budget',
+  ],
+  [
+    'size of a collection',
+    '`collection-size-limit`',
+    'refused',
+    'commands/collection-limit',
+    'every way to grow a collection is refused before its encoding is too long for a frame',
+  ],
+  [
     'subscriptions of a client',
     SUBSCRIPTIONS_MAX,
     'refused',

@@ -38,8 +38,13 @@ export class NodeStage {
   }
 
   say(...words: string[]): string {
+    return this.sayList(words)
+  }
+
+  /** The same for more words than a call can take as arguments. */
+  sayList(words: readonly string[]): string {
     this.node.executor.beginTurn(this.wallMs)
-    this.node.dispatch.onRequest(this.session, Args.from(...words))
+    this.node.dispatch.onRequest(this.session, Args.fromList(words))
     this.node.executor.endTurn()
     const writer = this.session.writer
     const text = writer.bytes.toString('latin1', 0, writer.length)

@@ -11,6 +11,7 @@ import type { CommandTable } from '../../src/commands/command-table.ts'
 import { stringCommands } from '../../src/commands/strings/strings.ts'
 import type { NodeState } from '../../src/session/node-state.ts'
 import { ownSession } from '../../src/session/own-session.ts'
+import { defaultRequestLimits } from '../../src/session/request-limits.ts'
 import type { EffectLog } from '../../src/store/effects/effect-log.ts'
 import { hashSecret } from '../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../src/store/keyspace.ts'
@@ -20,7 +21,7 @@ export class StringRows {
   readonly space = new Keyspace(hashSecret(() => 12345))
   events: string[] = []
   effects: string[] = []
-  longestStringBytes = 536870912
+  readonly limits = defaultRequestLimits()
   nowMs = 1_700_000_000_000
   readonly #session = ownSession()
   readonly #rows = new Map<string, CommandRow>()
@@ -32,7 +33,6 @@ export class StringRows {
       this.#rows.set(command.name, new CommandRow(command, undefined, numbers))
     }
     const node = {
-      config: { number: () => this.longestStringBytes },
       notifyFlags: -1,
       notifyKeyspace: (
         _class: number,
@@ -62,6 +62,7 @@ export class StringRows {
       this.#session,
       row,
       table,
+      this.limits,
     )
   }
 

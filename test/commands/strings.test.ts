@@ -138,7 +138,7 @@ test('strings longer than proto-max-bulk-len are refused before memory is alloca
   assert.equal(rows.run('SETRANGE', 'k', -1, 'a'), '-ERR offset is out of range\r\n')
   assert.equal(rows.run('SETBIT', 'k', '4294967296', 1), badOffset)
   assert.equal(rows.run('BITFIELD', 'k', 'SET', 'u8', '#536870912', 1), badOffset)
-  rows.longestStringBytes = 2_000_000
+  rows.limits.stringBytesMax = 2_000_000
   rows.run('SET', 'long', Buffer.alloc(1_999_999))
   assert.equal(rows.run('APPEND', 'long', 'ab'), tooLong)
   assert.equal(rows.run('APPEND', 'long', 'a'), ':2000000\r\n')

@@ -143,7 +143,7 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
   async 'the image runs a node that warns at 80 % of its derived maxmemory, and evicts nothing'(platform) {
     const node = await ready(platform.start(() => ({ ...dockerRun(PASSWORD), memoryMax: 342 * MB }), 0))
     assert.match(node.output, /maxmemory is 43mb/)
-    await call(node, 'SETRANGE', 'first', `${35 * MB}`, 'x')
+    for (let part = 0; part < 5; part++) await call(node, 'SETRANGE', `first${part || ''}`, `${7 * MB}`, 'x')
     await logs(node, /memory is \d+ % full.*allkeys-lru/)
     await call(node, 'SETRANGE', 'second', `${9 * MB}`, 'x').catch(String)
     assert.match(await call(node, 'SET', 'third', 'x').catch(String), /OOM/)

@@ -82,7 +82,10 @@ test('short requests for huge replies end no node', OPTIONS, (t) =>
       const response = await fetch(`http://127.0.0.1:${member.port + 2000}/mget${'/k'.repeat(600)}`)
       assert.match(await response.text(), /^\{"error":"ERR max response size/)
       for (const line of refused)
-        assert.match((await read(member, line)).head, /^-ERR the reply would be longer/)
+        assert.match(
+          (await read(member, line)).head,
+          /^-ERR the (?:reply would be longer|request needs more memory)/,
+        )
       for (const line of cut) assert.match((await read(member, line)).head, /^\*32\r\n/)
     }
   }),

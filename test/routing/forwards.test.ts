@@ -253,3 +253,16 @@ test('a finished frame leaves its large buffer to the next long frame, and keeps
   second.raws.reserve(40_000)
   assert.equal(second.raws.bytes, large)
 })
+
+test('a read goes to the next primary only if it is short: a long one may have ended the first', () => {
+  const { forwards, primary, replies, requests, send, wait } = stage()
+  send('GET short', false)
+  send(`GET ${'x'.repeat(2 ** 20)}`, false)
+  forwards.flush()
+  primary.id = 'next'
+  requests[0]!.callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
+  wait()
+  forwards.flush()
+  assert.match(replies.join(), /^-TIMEOUT .* no other node runs it\r\n$/)
+  assert.deepEqual([requests[1]!.peerId, requests[1]!.bytes < 100], ['next', true])
+})

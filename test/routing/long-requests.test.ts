@@ -65,3 +65,14 @@ test('a read command is stopped when its reply grows too long, on any node; a po
     assert.equal(client.request(`LPOP ${key} 9`), `*9\r\n${`$300000\r\n${long}\r\n`.repeat(9)}`)
   }
 })
+
+test('writes of a forwarded pipeline are refused once the earlier ones have used up the budget', () => {
+  const stage = new MeshStage(3)
+  for (const node of stage.nodes) node.client().request('CONFIG SET request-memory-limit 1mb')
+  const client = stage.nodes[0]!.client()
+  client.request(`SETRANGE ${B} 399999 x`)
+  const copy = `BITOP NOT ${B} ${B}`
+  const replies = client.request(copy, copy, copy, copy, `STRLEN ${B}`)
+  assert.match(replies, /^(?::400000\r\n){3}-TRYAGAIN [^\r]*nothing was run\r\n:400000\r\n$/)
+  assert.equal(client.request(copy), ':400000\r\n')
+})

@@ -22,11 +22,13 @@ function stage(directive = 'proto-max-reply-len 1mb') {
 }
 
 test('SORT is stopped at the limit: at its primary, in the scratch store, and before it stores', () => {
-  const { say } = stage()
+  const { say } = stage('proto-max-reply-len 1mb request-memory-limit 1mb')
   say(`RPUSH {${KEY}} ${VALUE}`)
   const gets = ' GET #'.repeat(100)
-  for (const words of [gets, ` GET x*${gets}`, `${gets} STORE {${KEY}}to`, `${gets} STORE ${keyOf(2, 'to')}`])
+  for (const words of [gets, ` GET x*${gets}`])
     assert.equal(say(`SORT {${KEY}} BY nosort${words}`), TOO_LONG, words.replace(gets, ' ...'))
+  for (const destination of [`{${KEY}}to`, keyOf(2, 'to')])
+    assert.match(say(`SORT {${KEY}} BY nosort${gets} STORE ${destination}`), /^-ERR .* request-memory-limit/)
   assert.equal(say(`SORT_RO {${KEY}} BY nosort GET x*${gets}`), TOO_LONG)
   assert.equal(say(`SORT {${KEY}} BY nosort GET # GET {${KEY}}* STORE {${KEY}}to`), ':2\r\n')
 })

@@ -348,3 +348,20 @@ test('a long log causes a snapshot, and the files stay small', () => {
   }
   assert.ok(scene.mesh.disks[0]!.usedBytes < 30_000, `${scene.mesh.disks[0]!.usedBytes}`)
 })
+
+test('a value above the present limits is loaded, and snapshots wait until it is deleted', () => {
+  const scene = new DiskScene({ size: 1, directives: { 'auto-aof-rewrite-percentage': '0' } })
+  const length = 40 * 2 ** 20
+  scene.call(`SETRANGE large ${length - 1} x`, 'CONFIG SET maxmemory 4mb')
+  scene.restart()
+  scene.call('CONFIG SET auto-aof-rewrite-min-size 1 auto-aof-rewrite-percentage 100')
+  const countSaves = (): number => {
+    scene.runFor(3000)
+    return scene.mesh.nodes[0]!.node.state.disk!.figures.saves
+  }
+  assert.equal(countSaves(), 0)
+  assert.match(scene.call('STRLEN large')[0]!, new RegExp(String(length)))
+  assert.match(scene.call('GET large')[0]!, /^-ERR the reply would be longer/)
+  scene.call('DEL large')
+  assert.ok(countSaves() > 0)
+})

@@ -285,6 +285,8 @@ test('a script whose effects fill the memory is rolled back before busy-timeout'
   const { config } = scene.mesh.nodes[0]!.node.state
   config.set('busy-timeout', '600')
   config.set('maxmemory', '100mb')
+  config.set('request-memory-limit', '0')
+  config.set('proto-max-bulk-len', '16mb')
   const script = `local\tv=('x'):rep(2^24)for\ti=1,5\tdo\tredis.call('set',KEYS[1],v)end\t${LOOP}`
   scene.stepUs = 500
   assert.match(scene.say(0, `EVAL ${script} 1 ${scene.key}`)[0]!, ROLLED_BACK)
@@ -358,3 +360,24 @@ for (const [where, number] of [
     assert.deepEqual(number === 2 ? values : values.sort(), ['1', '2', '3', '4'])
   })
 }
+
+for (const placement of ['together', 'spread'])
+  test(`a transaction or script that exceeds request-memory-limit is rolled back (${placement})`, () => {
+    const scene = new Scene({ placement })
+    const { key } = scene
+    scene.stepUs = 0
+    assert.deepEqual(scene.say(1, 'CONFIG SET request-memory-limit 1mb'), ['OK'])
+    scene.mesh.world.runFor(100)
+    const writes = [
+      `RPUSH ${key} half`,
+      `DEL ${key}old`,
+      ...[1, 2, 3, 4].map((n) => `SETRANGE ${key}${n} 400000 x`),
+    ]
+    const script = writes.map((write) => `redis.call('${write.replaceAll(' ', "','")}')`).join('')
+    for (const requests of [['MULTI', ...writes, 'EXEC'], [`EVAL ${script} 1 ${key}`]]) {
+      assert.match(scene.say(1, ...requests).at(-1)!, /request-memory-limit allows\. Nothing was written/)
+      const reads = [`LLEN ${key}`, `GET ${key}old`, `EXISTS ${key}1 ${key}2 ${key}3`]
+      assert.deepEqual(scene.say(2, ...reads), ['1', '1', '0'])
+      runUntilCalm(scene.mesh)
+    }
+  })

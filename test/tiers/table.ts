@@ -177,6 +177,7 @@ export const ROWS: readonly Row[] = [
     mode: 'file',
     paths: [
       'test/commands/keys.test.ts',
+      'test/commands/request-budget.test.ts',
       'test/gossip/swim-network.test.ts',
       'test/log/simulated-meshes.test.ts',
       'test/placement/ring.test.ts',
@@ -225,6 +226,7 @@ export const ROWS: readonly Row[] = [
       'test/simulation/disk-rules.test.ts',
     ],
   },
+  { tier: 'long', mode: 'file', paths: ['test/process/memory-attacks.test.ts'] },
   // It starts a mesh 1,500 times.
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-bytes.test.ts'] },
   // Fixed seeds of simulations for which CI runs new seeds.

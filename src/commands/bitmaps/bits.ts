@@ -184,6 +184,7 @@ function bitop(call: Call): void {
     if (ref === WRONG_TYPE_REF) return
     if (ref !== 0) length = Math.max(length, call.space.entries.valueLength(ref))
   }
+  call.budget.reserve(operation === 'ONE' ? 2 * length : length)
   storeResult(call, combine(call, operation, length))
   call.reply.integer(length)
 }

@@ -25,6 +25,7 @@ import {
   readExpiry,
 } from '../keys/expiry-arguments.ts'
 import { CONDITIONS_BROKEN, isAllowed, readConditions, replyExpiry } from '../keys/times-to-live.ts'
+import { reserveReply } from '../reply-limit.ts'
 
 const WRONG_COUNT = 'ERR numfields should be greater than 0 and match the provided number of fields'
 
@@ -126,6 +127,7 @@ function hgetex(call: Call): void {
   if (!readOptions(call, PERSIST, 1)) return
   let ref = call.findTyped(1, TYPE_HASH)
   if (ref === WRONG_TYPE_REF || !readTime(call)) return
+  if (ref !== 0) reserveReply(call, valueBytesOfFields(call, ref))
   reply.array(args.count - request.first)
   let changedCount = 0
   for (let i = request.first; i < args.count; i++) {
@@ -138,6 +140,15 @@ function hgetex(call: Call): void {
   if (request.isPast) space.stats.expiredFields += changedCount
   finish(call, ref, request.isPast ? 'hexpired' : request.word === 0 ? 'hpersist' : 'hexpire')
   recordEffect(call)
+}
+
+/** The length of the values of all fields in the request. A field that is named twice counts twice. */
+function valueBytesOfFields({ args, space }: Call, ref: number): number {
+  let bytes = 0
+  for (let i = request.first; i < args.count; i++)
+    if (hashGet(space, ref, args.bytes, args.starts[i]!, args.ends[i]!, value))
+      bytes += value.end - value.start
+  return bytes
 }
 
 function hsetex(call: Call): void {

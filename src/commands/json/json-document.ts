@@ -16,6 +16,8 @@ import {
   OPEN_OBJECT,
   typeOfJson,
 } from '../../store/json/json-text.ts'
+import type { Call } from '../call.ts'
+import { BUFFER_BYTES, type RequestBudget } from '../request-budget.ts'
 import { JsonError, type Operand, type Selector, type Step, type Test } from './json-path.ts'
 
 /** A value of a document. */
@@ -39,16 +41,39 @@ interface Change {
 const WORK_MAX = 2 ** 27
 /** So a command can visit two million values. */
 const WORK_OF_VALUE = 64
+/** Some milliseconds. */
+const EXPENSIVE_WORK = 2 ** 22
 const TOO_MUCH_WORK =
   'ERR the JSON path visits too many values: name fewer, or split the document over several keys'
 
-/** Of one command, over all its documents. It counts no time, so replicas come to the same end. */
+/** The heap that a `Match` takes in a list, with what a command usually makes of it: a slice, a change, an entry of a map. */
+const MATCH_BYTES = 2 * BUFFER_BYTES
+
+/** The processor time and the memory of one command, over all its paths and documents. */
 export class Work {
+  readonly budget: RequestBudget
+  readonly #max: number
   #done = 0
+
+  constructor({ budget, isReplay }: Call) {
+    this.budget = budget
+    this.#max = isReplay ? Number.POSITIVE_INFINITY : WORK_MAX
+  }
 
   add(amount: number): void {
     this.#done += amount
-    if (this.#done > WORK_MAX) throw new JsonError(TOO_MUCH_WORK)
+    if (this.#done > this.#max) throw new JsonError(TOO_MUCH_WORK)
+  }
+
+  /** True if a document of this length is cheaper to send to replicas than the work so far is to repeat. */
+  isExpensiveFor(documentBytes: number): boolean {
+    return this.#done > EXPENSIVE_WORK + documentBytes * WORK_OF_VALUE
+  }
+
+  /** Memory counts as work too, so that it is limited on a node without a memory limit. */
+  allocate(bytes: number): void {
+    this.budget.reserve(bytes)
+    this.add(bytes)
   }
 }
 
@@ -74,7 +99,7 @@ export class JsonDocument {
   }
 
   bytesOf({ end, start }: Match): Buffer {
-    this.#work.add(end - start)
+    this.#work.allocate(end - start)
     return this.bytes.subarray(start, end)
   }
 
@@ -92,6 +117,7 @@ export class JsonDocument {
       const valueStart = isObject ? endOfString(bytes, at) + 1 : at
       const valueEnd = endOfValue(bytes, valueStart)
       this.#work.add(WORK_OF_VALUE + valueEnd - at)
+      this.#work.budget.reserve(MATCH_BYTES)
       children.push({ nameStart: at, start: valueStart, end: valueEnd, depth: depth + 1 })
       at = valueEnd + 1
     }
@@ -127,6 +153,7 @@ export class JsonDocument {
   /** The text with all changes. A change within a value that is replaced or removed does not count. */
   result(): Buffer {
     const { bytes } = this
+    this.#work.budget.reserve(bytes.length + this.#grownBytes)
     const out = Buffer.allocUnsafe(bytes.length + this.#grownBytes)
     this.#work.add(out.length >>> 4)
     let [length, from] = [0, 0]
@@ -149,11 +176,13 @@ export class JsonDocument {
       this.#work.add(WORK_OF_VALUE + children.length)
       for (const child of this.#select(selector, this.bytes[parent.start] === OPEN_ARRAY, children)) {
         this.#work.add(WORK_OF_VALUE >>> 2)
+        this.#work.budget.reserve(MATCH_BYTES)
         found.push(child)
       }
     }
     if (step.isDeep)
       for (const child of children) if (this.#isContainer(child)) this.#step(step, child, found)
+    this.#work.budget.reservedBytes -= children.length * MATCH_BYTES
   }
 
   #isContainer({ start }: Match): boolean {
@@ -162,20 +191,32 @@ export class JsonDocument {
 
   #select(selector: Selector, isArray: boolean, children: Match[]): Match[] {
     if (selector.kind === 'all') return children
-    if (selector.kind === 'filter') return children.filter((child) => this.#passes(selector.test, child))
-    if (selector.kind === 'name') {
-      const { name } = selector
-      return isArray
-        ? []
-        : children.filter(
-            (child) => child.start - 1 - child.nameStart === name.length && name.equals(this.nameOf(child)),
-          )
-    }
+    if (selector.kind === 'filter')
+      return children.filter((child) => this.#passesFilter(selector.test, child))
+    if (selector.kind === 'name')
+      return isArray ? [] : children.filter((child) => this.#hasName(child, selector.name))
     if (!isArray) return []
     if (selector.kind === 'slice')
       return children.slice(selector.from, selector.to).filter((_, i) => i % selector.step === 0)
     const child = children.at(selector.index)
     return child === undefined ? [] : [child]
+  }
+
+  #hasName({ nameStart, start }: Match, name: Buffer): boolean {
+    if (start - 1 - nameStart !== name.length) return false
+    let at = 0
+    while (at < name.length && name[at] === this.bytes[nameStart + at]) at++
+    this.#work.add(at)
+    return at === name.length
+  }
+
+  /** Nothing that the test allocates outlives it. */
+  #passesFilter(test: Test, current: Match): boolean {
+    const { budget } = this.#work
+    const { reservedBytes } = budget
+    const passes = this.#passes(test, current)
+    budget.reservedBytes = reservedBytes
+    return passes
   }
 
   #passes(test: Test, current: Match): boolean {

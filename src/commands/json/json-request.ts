@@ -11,10 +11,14 @@ import { writeString } from '../../store/strings/string.ts'
 import { NOT_AN_INTEGER, WRONG_TYPE } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, FIRST_KEY, WRITE } from '../command.ts'
+import { reserveReply } from '../reply-limit.ts'
+import { BUFFER_BYTES } from '../request-budget.ts'
 import { JsonDocument, type Match, Work } from './json-document.ts'
 import { JsonError, type JsonPath, PATH_BYTES_MAX, parsePath } from './json-path.ts'
 
 const NO_KEY = "ERR could not perform this operation on a key that doesn't exist"
+/** A step such as `.a` becomes two objects, an array and several Buffers. */
+const PARSED_BYTES_PER_PATH_BYTE = 400
 
 /** The reply for one match. A string is a status. */
 export type Result =
@@ -28,10 +32,11 @@ export type Result =
 
 export class JsonRequest {
   readonly call: Call
-  readonly work = new Work()
+  readonly work: Work
 
   constructor(call: Call) {
     this.call = call
+    this.work = new Work(call)
   }
 
   /** The root in legacy form, if the request ends before argument i. */
@@ -39,12 +44,14 @@ export class JsonRequest {
     const { args } = this.call
     if (i < args.count && args.length(i) > PATH_BYTES_MAX)
       throw new JsonError(`ERR a JSON path may have ${PATH_BYTES_MAX} bytes`)
+    if (i < args.count) this.work.allocate(args.length(i) * PARSED_BYTES_PER_PATH_BYTE)
     return parsePath(i < args.count ? args.text(i) : '.')
   }
 
   json(i: number): Json {
     const { bytes, ends, starts } = this.call.args
-    const json = compact(bytes.subarray(starts[i], ends[i]))
+    this.call.budget.reserve(2 * BUFFER_BYTES)
+    const json = compact(bytes.subarray(starts[i], ends[i]), this.call.budget)
     if (typeof json === 'string') throw new JsonError(json)
     return json
   }
@@ -100,7 +107,13 @@ export class JsonRequest {
       if (!known.has(match.start)) known.set(match.start, fits(match) ? visit(document, match) : null)
       return known.get(match.start)!
     })
-    if (document.isChanged) this.store(document.result())
+    if (document.isChanged) {
+      reserveReply(
+        this.call,
+        results.reduce((sum: number, one) => sum + (Buffer.isBuffer(one) ? one.length : 0), 0),
+      )
+      this.store(document.result())
+    }
     return path.isLegacy ? results.at((this.call.row.flags & WRITE) !== 0 ? -1 : 0)! : results
   }
 }
@@ -134,7 +147,7 @@ function writeResult(reply: ReplyWriter, result: Result): void {
   }
 }
 
-/** Replicas repeat a write, so it travels with the size of the request, not with that of the document. */
+/** Replicas repeat a write, so it travels with the size of the request, not with that of the document, unless it was expensive (execute.ts). */
 export function jsonRow(
   name: string,
   arity: number,

@@ -91,7 +91,7 @@ function mset(request: JsonRequest): Result {
   }
   for (const { at, isRepeated, text } of made.values()) {
     const ref = request.store(text, at)
-    if (isRepeated) effects.put(ref)
+    if (isRepeated || request.work.isExpensiveFor(text.length)) effects.put(ref)
     else if (effects.isOn) effects.run(database, 'JSON.SET', args, at, args.copy(at + 1), args.copy(at + 2))
   }
   return 'OK'

@@ -2,17 +2,21 @@
  * Dump [Table]: DUMP and RESTORE, which move a value between servers in the RDB format (src/rdb/), and the commands that move keys
  * over a connection of their own: MIGRATE, and SYNC for `redis-cli --rdb`.
  */
+
+import { EntryElements } from '../../rdb/entry-elements.ts'
 import { attempt, FOOTER_BYTES, RdbError, RdbReader, versionOfPayload } from '../../rdb/rdb-bytes.ts'
 import { readValue } from '../../rdb/read-value.ts'
 import { writePayload } from '../../rdb/write-value.ts'
 import { WRONG_FOOTER } from '../../scripting/function-dump.ts'
 import type { Migration } from '../../session/key-transfers.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
+import { TYPE_JSON } from '../../store/entry.ts'
 import { readEntry } from '../../store/entry-codec.ts'
 import { lfuWord, lruClock } from '../../store/eviction/access.ts'
+import { compact } from '../../store/json/json-text.ts'
 import { NOT_AN_INTEGER, OUT_OF_MEMORY, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC } from '../call.ts'
-import { COLLECTION_BYTES_MAX, TOO_LARGE } from '../collection-limit.ts'
+import { TOO_LARGE } from '../collection-limit.ts'
 import {
   ADMIN,
   ALLOW_BUSY,
@@ -29,6 +33,7 @@ import {
   STALE,
   WRITE,
 } from '../command.ts'
+import { OVER_BUDGET } from '../request-budget.ts'
 
 const BAD_DATA = 'ERR Bad data format'
 const NO_REPLICATION =
@@ -66,10 +71,15 @@ function restore(call: Call): void {
   const input = new ByteReader(scratch.bytes, 0, scratch.length)
   const isStored = refusal === undefined && !space.isPast(expiryMs)
   // The new entry is made beside the old one: only that shows if the value is sound.
-  const made = isStored
-    ? readEntry(space, call.database, args.bytes, args.starts[1]!, args.ends[1]!, input)
-    : 0
-  scratch.clear()
+  let made = 0
+  try {
+    if (isStored) {
+      checkDocumentCost(call)
+      made = readEntry(space, call.database, args.bytes, args.starts[1]!, args.ends[1]!, input)
+    }
+  } finally {
+    scratch.clear()
+  }
   if (refusal !== undefined || (isStored && made === 0)) return reply.error(refusal ?? BAD_DATA)
   if (isStored) store(call, old, made, expiryMs)
   else if (old !== 0) call.removeEntry(old, 1)
@@ -109,17 +119,27 @@ function readRestoreOptions(call: Call): string | undefined {
   return undefined
 }
 
-/** Leaves the entry in `scratch`, or returns the error. A compressed value cannot take more than all memory of the node. */
-function readPayload({ args: { bytes, ends, starts }, node }: Call): string | undefined {
+/** Leaves the entry in `scratch`, or returns the error. A short payload can expand to a value of any size. */
+function readPayload({ args: { bytes, ends, starts }, budget, node }: Call): string | undefined {
   const version = versionOfPayload(bytes, starts[3]!, ends[3]!)
   if (version === -1) return WRONG_FOOTER
-  const bytesMax = Math.min(COLLECTION_BYTES_MAX, node.config.number('maxmemory') || COLLECTION_BYTES_MAX)
+  const { collectionBytesMax } = budget.limits
+  const maxmemory = node.config.number('maxmemory') || Number.POSITIVE_INFINITY
+  const bytesMax = Math.min(collectionBytesMax, budget.remainingBytes, maxmemory)
   const input = new RdbReader(bytes, starts[3]!, ends[3]! - FOOTER_BYTES, bytesMax)
   scratch.clear()
   const result = attempt(() => readValue(input, input.u8(), version, scratch))
   if (!(result instanceof RdbError)) return result && `${BAD_DATA}: the mesh cannot hold a value ${result}`
   if (result.fault !== 'too-large') return BAD_DATA
-  return bytesMax === COLLECTION_BYTES_MAX ? TOO_LARGE : OUT_OF_MEMORY
+  if (bytesMax === maxmemory) return OUT_OF_MEMORY
+  return bytesMax === collectionBytesMax ? TOO_LARGE : OVER_BUDGET
+}
+
+/** The store parses a JSON document without a limit, because replicas use the same code. So try it within the budget first. */
+function checkDocumentCost({ budget }: Call): void {
+  const elements = new EntryElements(scratch)
+  if (elements.type === TYPE_JSON && elements.next())
+    compact(elements.bytes.subarray(elements.start, elements.stop), budget)
 }
 
 /** The argument with the word KEYS; 0: there is none. */

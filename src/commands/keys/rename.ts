@@ -117,6 +117,7 @@ function copy(call: Call): void {
     call.reply.integer(0)
     return
   }
+  call.budget.reserve(space.entries.bytesOf(source))
   if (target !== 0) space.remove(target)
   const made = copyEntry(space, source, toDatabase, args.bytes, start, end)
   space.changed(made)

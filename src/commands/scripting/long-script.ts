@@ -17,7 +17,13 @@ import type { RunningScript } from '../../session/scripting.ts'
 import type { Session } from '../../session/session.ts'
 import type { CommandRow } from '../command-row.ts'
 import type { Executor } from '../execute.ts'
-import { ROLLED_BACK, rollBack, timeoutMsOf } from './endless-script.ts'
+import {
+  ROLLED_BACK,
+  ROLLED_BACK_OVER_BUDGET,
+  rollBack,
+  rollBackIfOverBudget,
+  timeoutMsOf,
+} from './endless-script.ts'
 import type { ScriptCalls } from './script-calls.ts'
 
 const KILLED = 'ERR Script killed by user with SCRIPT KILL...'
@@ -140,7 +146,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
   #tryRollback(ms: number): void {
     const peers = this.#node.scripting.peers!
     const { rollback } = peers
-    const after = this.#executor.versionBeforeRequest
+    const after = this.#executor.call.versionBeforeRequest
     this.isOverdue = true
     if (!this.isHeld) {
       if (ms < this.#queriedMs + QUERY_INTERVAL_MS) return
@@ -165,6 +171,11 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     if (this.#isReported)
       log.notice('the slow script has ended', { ...this.#fields, ms: Math.floor(this.elapsedMs) })
     if (this.#isRollingBack) rollBack(this.#executor, session, this.script)
+    // EXEC rolls back its transaction as a whole.
+    const isOverBudget =
+      !this.#isRollingBack &&
+      session.transaction === null &&
+      rollBackIfOverBudget(this.#executor.call, session)
     scripting.long = null
     pause.stage = 'off'
     this.#calls.replies.reset(true)
@@ -172,6 +183,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
       const start = session.writer.mark()
       // The script may have ended by itself while it was held.
       if (this.#isRollingBack) session.writer.error(ROLLED_BACK)
+      else if (isOverBudget) session.writer.error(ROLLED_BACK_OVER_BUDGET)
       else session.writer.raw(reply, 0, reply.length)
       this.#executor.endScript(session, this.#row, this.args, isErrorCounted)
       this.#executor.countResumed(this.#row, this.#startUs, start)

@@ -20,7 +20,13 @@ import { READONLY } from '../command.ts'
 import type { CommandRow } from '../command-row.ts'
 import type { Executor } from '../execute.ts'
 import { noRoomError } from '../write-refusals.ts'
-import { ROLLED_BACK, rollBack, timeoutMsOf } from './endless-script.ts'
+import {
+  ROLLED_BACK,
+  ROLLED_BACK_OVER_BUDGET,
+  rollBack,
+  rollBackIfOverBudget,
+  timeoutMsOf,
+} from './endless-script.ts'
 import { LongScript } from './long-script.ts'
 import { ScriptCalls } from './script-calls.ts'
 
@@ -90,6 +96,7 @@ export class ScriptRunner implements ScriptHost {
     this.#calls.begin(session, script.flags | ((row.flags & READONLY) === 0 ? 0 : NO_WRITES), slot)
     // The engine limits the reply itself, also after a write.
     executor.replyLimit.isRunning = false
+    const replyStart = reply.mark()
     const isErrorCounted = script.program.run(this, args, keyCount, reply)
     executor.endScript(session, row, args, isErrorCounted)
     if (script.kind === 'FUNCTION') scripting.libraries.onRun(!this.#hasTicked)
@@ -98,6 +105,9 @@ export class ScriptRunner implements ScriptHost {
     } else if (this.#interruption === ROLLED_BACK) {
       scripting.peers!.refuse(script)
       rollBack(executor, session, script)
+    } else if (session.transaction === null && rollBackIfOverBudget(executor.call, session)) {
+      reply.truncate(replyStart)
+      reply.error(ROLLED_BACK_OVER_BUDGET)
     }
     if (this.replies.bytes.length > slabBytes) this.replies.reset(true)
   }
@@ -147,7 +157,7 @@ export class ScriptRunner implements ScriptHost {
     const rollback = this.#node.scripting.peers?.rollback
     if (rollback === undefined) return false
     const isOverdue = nowUs - this.#startUs >= 1000 * timeoutMsOf(this.#node) || rollback.hasTooManyEffects
-    return isOverdue && rollback.areOwnersUpToDate(this.#executor.versionBeforeRequest)
+    return isOverdue && rollback.areOwnersUpToDate(this.#executor.call.versionBeforeRequest)
   }
 
   /** A script that declares its flags is checked before it starts. */

@@ -83,12 +83,16 @@ function sunion(call: Call): void {
   if (refs === null) return
   const result = gather(call, refs, unite)
   const table = result.table
-  reply.set(table.count)
-  table.each((element) => {
-    const start = table.nameStart(element)
-    reply.bulk(table.nameBuffer(element), start, start + table.nameLength(element))
-  })
-  result.release()
+  try {
+    reply.set(table.count)
+    table.each((element) => {
+      const start = table.nameStart(element)
+      reply.bulk(table.nameBuffer(element), start, start + table.nameLength(element))
+    })
+  } finally {
+    // The reply limit stops a command by throwing.
+    result.release()
+  }
 }
 
 function gather(call: Call, refs: number[], operation: Operation): LargeTable {
@@ -96,6 +100,7 @@ function gather(call: Call, refs: number[], operation: Operation): LargeTable {
   const table = result.table
   operation(call, refs, (bytes, start, end) => {
     if (table.find(bytes, start, end) === 0) table.insert(bytes, start, end, bytes, end, end, 0)
+    call.budget.checkResult(result)
   })
   return result
 }

@@ -23,6 +23,7 @@ import { refusesGrowth } from '../collection-limit.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, TWO_KEYS, WRITE } from '../command.ts'
 import { eachRandomElement, removeElements, scanElements } from '../elements.ts'
 import { readRandomCount, replyDraws } from '../random-count.ts'
+import { BUFFER_BYTES } from '../request-budget.ts'
 import { setAlgebraCommands } from './set-algebra.ts'
 
 function sadd(call: Call): void {
@@ -187,9 +188,10 @@ function popAll(call: Call, ref: number): void {
 function popSome(call: Call, ref: number, count: number): void {
   const { space, effects, reply } = call
   const popped: Buffer[] = []
-  eachRandomElement(call, ref, count, (bytes, start, end) =>
-    popped.push(Buffer.from(bytes.subarray(start, end))),
-  )
+  eachRandomElement(call, ref, count, (bytes, start, end) => {
+    call.budget.reserve(BUFFER_BYTES + end - start)
+    popped.push(Buffer.from(bytes.subarray(start, end)))
+  })
   reply.set(count)
   for (const one of popped) {
     reply.bulkBuffer(one)

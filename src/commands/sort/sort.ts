@@ -6,6 +6,7 @@
 import type { Args } from '../../../resp/index.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STRING } from '../../store/entry.ts'
+import { valueTypeOf } from '../../store/entry-codec.ts'
 import { hasEnded } from '../../store/hashes/field-expiry.ts'
 import { hashGet } from '../../store/hashes/hash.ts'
 import { listCreate, listPush } from '../../store/lists/list.ts'
@@ -14,7 +15,7 @@ import { makeLarge } from '../../store/sorted-sets/sorted-set.ts'
 import { Span } from '../../store/span.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR, WRONG_TYPE } from '../arguments.ts'
 import { type Call, NOTIFY_LIST } from '../call.ts'
-import { LIST_ELEMENT_BYTES, refusesGrowth } from '../collection-limit.ts'
+import { LIST_ELEMENT_BYTES, refusesGrowth, TOO_LARGE } from '../collection-limit.ts'
 import {
   type Command,
   DENYOOM,
@@ -25,10 +26,12 @@ import {
   READONLY,
   WRITE,
 } from '../command.ts'
-import { replyBytesMax, stopReply } from '../reply-limit.ts'
+import { CommandStopped } from '../request-budget.ts'
 import { SortElements } from './sort-elements.ts'
 
 const NOT_A_WEIGHT = "ERR One or more scores can't be converted into double"
+/** What sort-elements.ts keeps for each element besides its bytes: bounds, weight and place. */
+const SORTED_ELEMENT_BYTES = 48
 
 /** The parsed options. Arguments are given by number, 0 = not given. */
 class SortOptions {
@@ -71,14 +74,20 @@ function sort(call: Call, mayStore: boolean): void {
     options.byArgument = 0
   }
   const source = type === TYPE_SORTED_SET ? makeLarge(call.space, ref) : ref
-  elements.load(call.space, source, isUnsorted && options.isDescending)
   try {
+    if (source !== 0) reserveElements(call, source)
+    elements.load(call.space, source, isUnsorted && options.isDescending)
     if (!isUnsorted && !putInOrder(call)) call.reply.error(NOT_A_WEIGHT)
     else if (options.storeArgument === 0) answer(call)
     else store(call)
   } finally {
     elements.clear()
   }
+}
+
+function reserveElements({ budget, space }: Call, ref: number): void {
+  const count = valueTypeOf(space, ref).length(space, ref)
+  budget.reserve(space.entries.bytesOf(ref) + count * SORTED_ELEMENT_BYTES)
 }
 
 /** False: invalid, and the error is replied. */
@@ -116,6 +125,7 @@ function putInOrder(call: Call): boolean {
     elements.expectWeights()
     for (let i = 0; i < elements.count; i++) {
       if (lookUpByPattern(call, by, elements.bytes, elements.startOf(i), elements.endOf(i), found)) {
+        call.budget.reserve(found.end - found.start)
         elements.setWeight(i, found.bytes, found.start, found.end)
       }
     }
@@ -171,13 +181,12 @@ function store(call: Call): void {
   const count = resultCount()
   // GET returns values inside the store, possibly of the key that is replaced: copy all before the change.
   const results = new ByteWriter()
-  // Only GET can make the result larger than its source.
-  const bytesMax = options.getArguments.length === 0 ? Number.POSITIVE_INFINITY : replyBytesMax(call)
   let resultBytes = 0
   eachResult(call, (bytes, start, end) => {
-    resultBytes += LIST_ELEMENT_BYTES + (bytes === null ? 0 : end - start)
-    if (resultBytes > call.collectionBytesMax) return
-    if (results.length > bytesMax) stopReply(call)
+    const elementBytes = LIST_ELEMENT_BYTES + end - start
+    call.budget.reserve(elementBytes)
+    resultBytes += elementBytes
+    if (resultBytes > call.budget.limits.collectionBytesMax) throw new CommandStopped(TOO_LARGE)
     if (bytes === null) results.u32(0)
     else results.sized(bytes, start, end)
   })

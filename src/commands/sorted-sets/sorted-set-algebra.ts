@@ -2,7 +2,6 @@
  * Sorted set algebra [Table]: unions, intersections and differences of sorted sets and sets, replied, counted or
  * stored. The result is built as a large sorted set, which becomes the stored value, or is replied and released.
  */
-import type { Keyspace } from '../../store/keyspace.ts'
 import { LargeSortedSet } from '../../store/sorted-sets/large-sorted-set.ts'
 import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR, WRONG_TYPE } from '../arguments.ts'
@@ -29,7 +28,7 @@ interface Options {
   readonly limit: boolean
 }
 
-type Operation = (space: Keyspace, query: Query) => LargeSortedSet
+type Operation = (call: Call, query: Query) => LargeSortedSet
 
 /** inf + -inf is 0, not NaN, as in Redis. */
 function sum(a: number, b: number): number {
@@ -53,7 +52,7 @@ function weighted(weight: number, score: number): number {
   return product === product ? product : 0
 }
 
-function unite(space: Keyspace, query: Query): LargeSortedSet {
+function unite({ budget, space }: Call, query: Query): LargeSortedSet {
   const result = new LargeSortedSet(space)
   const elements = result.elements
   for (const source of bySize(query.sources)) {
@@ -62,13 +61,14 @@ function unite(space: Keyspace, query: Query): LargeSortedSet {
       const element = elements.find(bytes, start, end)
       if (element === 0) result.addUnranked(value, bytes, start, end)
       else elements.setScore(element, query.aggregate(elements.scoreOf(element), value))
+      budget.checkResult(result)
     })
   }
   result.rankAll()
   return result
 }
 
-function intersect(space: Keyspace, query: Query): LargeSortedSet {
+function intersect({ budget, space }: Call, query: Query): LargeSortedSet {
   const result = new LargeSortedSet(space)
   const [first, ...others] = bySize(query.sources)
   eachMember(space, first!, (score, bytes, start, end) => {
@@ -79,12 +79,13 @@ function intersect(space: Keyspace, query: Query): LargeSortedSet {
       value = query.aggregate(value, found * other.weight)
     }
     result.addUnranked(value, bytes, start, end)
+    budget.checkResult(result)
   })
   result.rankAll()
   return result
 }
 
-function subtract(space: Keyspace, query: Query): LargeSortedSet {
+function subtract({ budget, space }: Call, query: Query): LargeSortedSet {
   const result = new LargeSortedSet(space)
   const [first, ...others] = query.sources
   const visit: ScoredVisitor = (score, bytes, start, end) => {
@@ -93,6 +94,7 @@ function subtract(space: Keyspace, query: Query): LargeSortedSet {
       if (found === found) return
     }
     result.addUnranked(score, bytes, start, end)
+    budget.checkResult(result)
   }
   eachMember(space, first!, visit)
   result.rankAll()
@@ -192,17 +194,21 @@ function answer(operation: Operation, weights: boolean): (call: Call) => void {
     const reply = call.reply
     const query = readQuery(call, 1, options)
     if (query === undefined) return
-    const result = operation(call.space, query)
+    const result = operation(call, query)
     const count = result.count
     const arePaired = query.withScores && reply.protocol === 3
-    reply.array(query.withScores && !arePaired ? count * 2 : count)
-    walk.openLarge(result, 0, count, false)
-    while (walk.next()) {
-      if (arePaired) reply.array(2)
-      reply.bulk(walk.buffer, walk.start, walk.end)
-      if (query.withScores) reply.double(walk.score)
+    try {
+      reply.array(query.withScores && !arePaired ? count * 2 : count)
+      walk.openLarge(result, 0, count, false)
+      while (walk.next()) {
+        if (arePaired) reply.array(2)
+        reply.bulk(walk.buffer, walk.start, walk.end)
+        if (query.withScores) reply.double(walk.score)
+      }
+    } finally {
+      // The reply limit stops a command by throwing.
+      result.release()
     }
-    result.release()
   }
 }
 
@@ -210,7 +216,7 @@ function store(operation: Operation, weights: boolean, event: string): (call: Ca
   const options: Options = { weights, scores: false, limit: false }
   return (call) => {
     const query = readQuery(call, 2, options)
-    if (query !== undefined) storeSortedSet(call, 1, operation(call.space, query), event)
+    if (query !== undefined) storeSortedSet(call, 1, operation(call, query), event)
   }
 }
 

@@ -10,7 +10,6 @@ import { type Command, READONLY, TWO_KEYS } from '../command.ts'
 import { stringBytesMax } from './string-limit.ts'
 
 const CELL_BYTES = 4
-const TABLE_SHARE_MAX = 1 / 8
 const NOTHING: Uint8Array = new Uint8Array(0)
 
 /** The position of one of the two strings in its buffer. */
@@ -43,10 +42,7 @@ function lcs(call: Call): void {
     call.reply.error('ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len')
     return
   }
-  if (cellCount * CELL_BYTES > call.node.config.memoryBytes * TABLE_SHARE_MAX)
-    return call.reply.error(
-      'ERR Insufficient memory, transient memory for LCS exceeds an eighth of the memory of the node',
-    )
+  call.budget.reserve(cellCount * CELL_BYTES)
   const lengths = tableOf(a, b, cellCount)
   const length = lengths[cellCount - 1]!
   if (options.hasRanges) replyRanges(call, a, b, lengths, options)

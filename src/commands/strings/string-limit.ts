@@ -1,20 +1,13 @@
-/**
- * String limit [Rule]: the maximum length of a string: proto-max-bulk-len, and at most what fits into a frame to other owners. A node
- * that is alone may get some at any time.
- */
-import { carriedBytesMax } from '../../transport/frame.ts'
+/** The maximum length of a string (request-budget.ts, rule 1). */
 import type { Call } from '../call.ts'
 
-export function stringBytesMax({ node }: Call): number {
-  return Math.min(node.config.number('proto-max-bulk-len'), carriedBytesMax)
+export function stringBytesMax({ budget }: Call): number {
+  return budget.limits.stringBytesMax
 }
-
-/** proto-max-bulk-len cannot be lower, so shorter strings need no look at the configuration. */
-const LIMIT_BYTES_MIN = 1 << 20
 
 /** True if `byteCount` is too long for a string; then the error is replied. */
 export function refusesLength(call: Call, byteCount: number): boolean {
-  if (byteCount <= LIMIT_BYTES_MIN || byteCount <= stringBytesMax(call)) return false
+  if (byteCount <= stringBytesMax(call)) return false
   call.reply.error('ERR string exceeds maximum allowed size (proto-max-bulk-len)')
   return true
 }

@@ -4,7 +4,6 @@
  * queued row through the node's `runRow` (execute.ts).
  */
 import { Spares } from '../../../resp/index.ts'
-import type { NodeState } from '../../session/node-state.ts'
 import type { Session } from '../../session/session.ts'
 import { Transaction } from '../../session/transaction.ts'
 import type { Call } from '../call.ts'
@@ -20,10 +19,13 @@ import {
   STALE,
   WRITE,
 } from '../command.ts'
+import { rollBackIfOverBudget } from '../scripting/endless-script.ts'
 
 const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.'
 const ROLLED_BACK =
   'EXECABORT Transaction discarded because one of its scripts wrote and did not end. Nothing was written. Correct the script.'
+const OVER_BUDGET =
+  'EXECABORT Transaction discarded because it needs more memory than request-memory-limit allows. Nothing was written. Split it.'
 
 const spares = new Spares(64, () => new Transaction(0, WRITE | MAY_REPLICATE))
 
@@ -59,7 +61,7 @@ function exec(call: Call): void {
   else {
     const start = reply.mark()
     reply.array(transaction.count)
-    return runQueue(node, session, transaction, start)
+    return runQueue(call, session, transaction, start)
   }
   session.transaction = null
 }
@@ -68,7 +70,8 @@ function exec(call: Call): void {
  * Stops at a script that moves to a thread. Dispatch calls it again for the rest when that script has ended. The reply of EXEC
  * begins at `start`.
  */
-export function runQueue(node: NodeState, session: Session, transaction: Transaction, start: number): void {
+export function runQueue(call: Call, session: Session, transaction: Transaction, start: number): void {
+  const { node } = call
   const reply = session.writer
   for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
     if (transaction.isRolledBack) break
@@ -82,9 +85,10 @@ export function runQueue(node: NodeState, session: Session, transaction: Transac
   session.transaction = null
   // The next transaction has other keys at the same places.
   node.space.ahead.forgetKeysIn(transaction.bytes)
-  if (!transaction.isRolledBack) return recycleTransaction(transaction)
+  if (!transaction.isRolledBack && !rollBackIfOverBudget(call, session))
+    return recycleTransaction(transaction)
   reply.truncate(start)
-  reply.error(ROLLED_BACK)
+  reply.error(transaction.isRolledBack ? ROLLED_BACK : OVER_BUDGET)
 }
 
 /** Drops the open transaction, its queue and its watched keys. */

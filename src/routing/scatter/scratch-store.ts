@@ -77,7 +77,15 @@ export class ScratchStore {
       },
     }
     this.#replay = new Replay(own, table)
-    this.#call = new Call(own, this.#space, new EffectLog(this.#space), ownSession(), table.rows[0]!, table)
+    this.#call = new Call(
+      own,
+      this.#space,
+      new EffectLog(this.#space),
+      ownSession(),
+      table.rows[0]!,
+      table,
+      node.requestLimits,
+    )
     this.#limit = new ReplyLimit(this.#call)
     this.#call.reply.limit = this.#limit
     this.#keyState = new KeyState(this.#space)
@@ -96,6 +104,7 @@ export class ScratchStore {
     call.database = space.databaseMap[database]!
     call.session.isHttp = isHttp
     writer.protocol = protocol
+    call.budget.reservedBytes = 0
     this.#limit.isRunning = true
     try {
       if (isSound) row.handler(call)

@@ -62,9 +62,16 @@ export class EffectLog {
   onSeveral: ((versionBefore: number) => void) | null = null
   readonly #space: Keyspace
   readonly #head = new EffectHeader()
+  /** `recordedBytes` less the length of `out`. */
+  #recordedOffset = 0
 
   constructor(space: Keyspace) {
     this.#space = space
+  }
+
+  /** Grows with each effect. Compare two readings only within one turn: between turns the writers are emptied. */
+  get recordedBytes(): number {
+    return this.#recordedOffset + this.out.length
   }
 
   /** A command, transaction or script has ended. The arguments are `count` and the clock's last version at its start. */
@@ -116,7 +123,7 @@ export class EffectLog {
   /** Records the whole entry as it is now. Call after `changed`. */
   put(ref: number): void {
     if (!this.isOn) return
-    if (this.route !== null) this.out = this.route.writerFor(this.#space.newSlot)
+    if (this.route !== null) this.#use(this.route.writerFor(this.#space.newSlot))
     if (this.#putPlain(ref)) return
     this.#headerAndKey(EFFECT_PUT, ref, 2)
     const mark = this.out.beginSized()
@@ -136,7 +143,7 @@ export class EffectLog {
     const isShared = this.route === null || this.route.haveSameOwners(newSlot, ahead.slot)
     // Short values are sent: owners that lack the other key then need not query for the value.
     if (!isShared || entries.bytesOf(ref) < SENT_BYTES_MAX) return this.put(ref)
-    if (this.route !== null) this.out = this.route.writerFor(newSlot)
+    if (this.route !== null) this.#use(this.route.writerFor(newSlot))
     this.#headerAndKey(EFFECT_TAKE, ref, 3)
     this.out.sized(key, start, end)
     const mark = this.out.beginSized()
@@ -151,7 +158,7 @@ export class EffectLog {
   /** Records the edits of a stream. Call after `changed`. */
   edit(ref: number, edits: ByteWriter): void {
     if (!this.isOn) return
-    if (this.route !== null) this.out = this.route.writerFor(this.#space.newSlot)
+    if (this.route !== null) this.#use(this.route.writerFor(this.#space.newSlot))
     this.#headerAndKey(EFFECT_EDIT, ref, 2)
     this.out.sized(edits.bytes, 0, edits.length)
   }
@@ -212,8 +219,14 @@ export class EffectLog {
     return true
   }
 
+  #use(writer: ByteWriter): void {
+    if (writer === this.out) return
+    this.#recordedOffset += this.out.length - writer.length
+    this.out = writer
+  }
+
   #aim(key: Uint8Array, start: number, end: number): void {
-    if (this.route !== null) this.out = this.route.writerFor(this.#space.ahead.slotOf(key, start, end))
+    if (this.route !== null) this.#use(this.route.writerFor(this.#space.ahead.slotOf(key, start, end)))
   }
 
   #headerAndKey(verb: number, ref: number, argumentCount: number): void {

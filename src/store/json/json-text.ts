@@ -28,10 +28,19 @@ export interface Json {
 
 class Refusal extends Error {}
 
+/** Is told of the memory that parsing takes, and may stop it by throwing. */
+export interface MemoryMeter {
+  reservedBytes: number
+  reserve(bytes: number): void
+}
+
+/** The parser remembers the name and the position of each member until its object ends. */
+const MEMBER_BYTES = 256
+
 /** A string is the error reply. */
-export function compact(source: Buffer): Json | string {
+export function compact(source: Buffer, meter?: MemoryMeter): Json | string {
   if (!isUtf8(source)) return 'ERR the value is not valid JSON: it is not UTF-8'
-  const compactor = new Compactor(source)
+  const compactor = new Compactor(source, meter)
   try {
     return compactor.run()
   } catch (error) {
@@ -42,13 +51,15 @@ export function compact(source: Buffer): Json | string {
 
 class Compactor {
   readonly #source: Buffer
+  readonly #meter: MemoryMeter | undefined
   readonly #out = new ByteWriter()
   /** Members of the output, each with its comma, whose name came again. */
   readonly #dropped: (readonly [start: number, end: number])[] = []
   #at = 0
   #depth = 0
 
-  constructor(source: Buffer) {
+  constructor(source: Buffer, meter: MemoryMeter | undefined) {
+    this.#meter = meter
     this.#source = source
   }
 
@@ -83,12 +94,15 @@ class Compactor {
       else this.#member(members, depth + 1)
     } while (this.#take(COMMA))
     if (!this.#take(last)) this.#refuse(`, or ${String.fromCharCode(last)}`)
+    if (members !== null && this.#meter !== undefined)
+      this.#meter.reservedBytes -= members.size * MEMBER_BYTES
   }
 
   #member(members: Map<string, readonly [number, number]>, depth: number): void {
     const out = this.#out
     const start = out.length
     if (this.#peek() !== QUOTE) this.#refuse('a name in quotes')
+    this.#meter?.reserve(MEMBER_BYTES)
     this.#string()
     const name = out.bytes.toString('latin1', start, out.length)
     if (!this.#take(COLON)) this.#refuse(':')

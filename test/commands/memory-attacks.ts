@@ -1,0 +1,265 @@
+/*
+ * Short requests that try to make a node allocate much memory, derived from the syntax lines of the command table. A new command is
+ * attacked without a change here.
+ *
+ * Each command is tried with each of its options, against the values of its group. There are two kinds of values: a few huge
+ * elements, for arguments that are repeated, and very many tiny ones, for huge offsets and counts. A request that returns or copies a
+ * huge element is also repeated in a transaction and in a script.
+ */
+import { ADMIN, READONLY, WRITE } from '../../src/commands/command.ts'
+import type { CommandRow } from '../../src/commands/command-row.ts'
+import { CommandTable } from '../../src/commands/command-table.ts'
+import { type ArgumentDocs, parseSyntax } from '../../src/commands/documentation/command-docs.ts'
+import { families } from '../../src/commands/families.ts'
+
+export type Request = readonly string[]
+
+export interface Sizes {
+  /** Of a value with huge elements. */
+  readonly hugeBytes: number
+  /** Of a value with tiny elements. */
+  readonly tinyCount: number
+  /** How often an argument is repeated, and a command in a transaction or script. */
+  readonly repeats: number
+  /** How often an argument is repeated when no key exists. */
+  readonly manyRepeats: number
+}
+
+export interface Target {
+  readonly name: string
+  /** The groups of commands that are tried against it. */
+  readonly groups: readonly string[]
+  readonly shape: 'huge' | 'tiny' | 'missing'
+  /** The requests that create the value under this key. */
+  create(key: string): Iterable<Request>
+}
+
+/** All keys lie in one slot, so that every command can run under any placement. */
+export const KEY = '{k}'
+export const OTHER_KEY = '{k}other'
+const ELEMENTS_PER_REQUEST = 1000
+/** `SETBIT` with the last one makes a string of 500 MB, and so does `SETRANGE` with the one before. */
+const HUGE_NUMBERS = ['500000000', '4000000000', '-16000000']
+const OFFSETS_AND_COUNTS = /^(?:offset|count|stop|end|index|limit|len|num-matches|columns|rows)$/
+
+/** These end or take over the connection, or wait for something else. Other commands that administer a node are left out by their flag. */
+const NOT_ATTACKED =
+  /^(?:quit|reset|multi|hello|auth|select|migrate|wait|waitaof|flushall|flushdb|swapdb|client\|reply|.*subscribe)$/
+
+/** A valid value for an argument, by its name. Other integers are 1, and other strings name the first element. */
+const WORDS: Readonly<Record<string, string>> = {
+  start: '0',
+  stop: '-1',
+  end: '-1',
+  min: '-inf',
+  max: '+inf',
+  offset: '0',
+  index: '0',
+  cursor: '0',
+  seconds: '9999',
+  milliseconds: '9999000',
+  timeout: '0.001',
+  'min-idle-time': '0',
+  pattern: '#',
+  encoding: 'u8',
+  radius: '20000000',
+  width: '40000000',
+  height: '40000000',
+  longitude: '1',
+  latitude: '1',
+  id: '1-1',
+  'last-id': '9-9',
+  group: 'g',
+  script: 'return ARGV',
+  'command-name': 'set',
+}
+const WORDS_OF_COMMAND_OR_GROUP: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  stream: { start: '-', end: '+', milliseconds: '1' },
+  json: { value: '1' },
+  'json.strappend': { value: '"x"' },
+  bitmap: { value: '1' },
+}
+
+export function attackedRows(): CommandRow[] {
+  return new CommandTable(families).rows
+    .flatMap((row) => (row.subcommands.length === 0 ? [row] : row.subcommands))
+    .filter(({ flags, fullName }) => (flags & ADMIN) === 0 && !NOT_ATTACKED.test(fullName))
+}
+
+/** True if some attack must be accepted. RESTORE needs a payload, and has a test of its own; EVALSHA and FCALL run like EVAL. */
+export function hasValidRequests({ name, run, script }: CommandRow): boolean {
+  return run !== undefined && !name.startsWith('restore') && (script === undefined || script === 'source')
+}
+
+export function isAttackedWith(row: CommandRow, { groups, shape }: Target): boolean {
+  const usesKeys = (row.flags & (READONLY | WRITE)) !== 0
+  return shape === 'missing' || (usesKeys && (row.group === 'generic' || groups.includes(row.group)))
+}
+
+export function targets({ hugeBytes, tinyCount }: Sizes): Target[] {
+  const huge = 'x'.repeat(hugeBytes)
+  const one = (name: string, groups: string, ...requests: Request[]): Target => ({
+    name: `a ${name} with a huge element`,
+    groups: groups.split(' '),
+    shape: 'huge',
+    create: (key) => requests.map((words) => words.map((word) => (word === KEY ? key : word))),
+  })
+  const many = (name: string, groups: string, command: string, element: (i: number) => string[]): Target => ({
+    name: `a ${name} with tiny elements`,
+    groups: groups.split(' '),
+    shape: 'tiny',
+    *create(key) {
+      for (let first = 0; first < tinyCount; first += ELEMENTS_PER_REQUEST)
+        yield [
+          command,
+          key,
+          ...times(Math.min(ELEMENTS_PER_REQUEST, tinyCount), (i) => element(first + i)).flat(),
+        ]
+    },
+  })
+  const document = (name: string, text: string): Target => ({
+    ...one(name, 'json', ['JSON.SET', KEY, '$', text]),
+    name: `a JSON ${name} with tiny elements`,
+    shape: 'tiny',
+  })
+  const deliver = [
+    ['XGROUP', 'CREATE', KEY, 'g', '0'],
+    ['XREADGROUP', 'GROUP', 'g', '0', 'STREAMS', KEY, '>'],
+  ]
+  return [
+    { name: 'no key', groups: [], shape: 'missing', create: () => [] },
+    one('string', 'string bitmap hyperloglog', ['SET', KEY, huge]),
+    one('list', 'list', ['RPUSH', KEY, huge]),
+    one('hash', 'hash', ['HSET', KEY, '0', huge]),
+    one('set', 'set', ['SADD', KEY, '0', huge]),
+    one('sorted set', 'sorted-set geo', ['GEOADD', KEY, '1', '1', '0', '1', '1', huge]),
+    one('stream', 'stream', ['XADD', KEY, '1-1', '0', huge], ...deliver),
+    one('JSON array', 'json', ['JSON.SET', KEY, '$', `[["${huge}"]]`]),
+    one('JSON string', 'json', ['JSON.SET', KEY, '$', `["${huge}"]`]),
+    many('list', 'list', 'RPUSH', () => ['0', '0', '0', '0', '0', '0', '0', '0']),
+    many('hash', 'hash', 'HSET', (i) => [`${i}`, '0']),
+    many('set', 'set', 'SADD', (i) => [`${i}`]),
+    many('sorted set', 'sorted-set geo', 'GEOADD', (i) => ['1', '1', `${i}`]),
+    document('array', `[[${times(4 * tinyCount, () => '0')}]]`),
+    document('object', `[{${times(tinyCount / 4, (i) => `"${i}":0`)}}]`),
+  ]
+}
+
+function times<T>(count: number, make: (i: number) => T): T[] {
+  return Array.from({ length: count }, (_, i) => make(i))
+}
+
+/** One way to fill in a syntax line. */
+interface Choice {
+  /** The optional argument or alternative to use. Others are left out, or the first alternative is taken. */
+  readonly option: ArgumentDocs | undefined
+  readonly repeats: number
+  /** For offsets and counts; undefined: a harmless one. */
+  readonly number: string | undefined
+  readonly path: string
+}
+
+/** The requests that attack this command when the target exists. */
+export function attacksOn(row: CommandRow, { shape }: Target, sizes: Sizes): Request[] {
+  // The parser of syntax lines knows alternatives of several words only within square brackets.
+  const syntax = parseSyntax(row.syntax.replace(/\|FROMLONLAT.*>/, ' BYRADIUS radius M'), row.fullName)
+  const repeats = { huge: sizes.repeats, tiny: 1, missing: sizes.manyRepeats }[shape]
+  const paths = {
+    huge: [`$[${times(sizes.repeats, () => '0')}]`],
+    tiny: ['$[0]', '$..*'],
+    missing: ['$'],
+  }[shape]
+  const choices: Choice[] = []
+  for (const option of [undefined, ...optionsOf(syntax)]) {
+    for (const path of paths) {
+      choices.push({ option, path, repeats, number: undefined })
+      for (const number of [undefined, ...HUGE_NUMBERS]) choices.push({ option, path, repeats: 1, number })
+    }
+    if (shape === 'missing' && row.syntax.includes('path'))
+      choices.push({ option, path: `$${'.a'.repeat(32_000)}`, repeats: 60, number: undefined })
+  }
+  const requests = choices.map((choice) => [...row.fullName.split('|'), ...fillIn(row, syntax, choice)])
+  return [...new Map(requests.map((request) => [request.join(' '), request])).values()]
+}
+
+function optionsOf(syntax: readonly ArgumentDocs[]): ArgumentDocs[] {
+  return syntax.flatMap((one) => [
+    ...(one.isOptional ? [one] : []),
+    ...(one.type === 'oneof' ? one.parts : []),
+    ...optionsOf(one.parts),
+  ])
+}
+
+function contains(one: ArgumentDocs, option: ArgumentDocs | undefined): boolean {
+  return one === option || one.parts.some((part) => contains(part, option))
+}
+
+function fillIn(row: CommandRow, syntax: readonly ArgumentDocs[], choice: Choice): string[] {
+  const wordsOf = (one: ArgumentDocs, isInRepetition: boolean): string[] => {
+    if (one.isOptional && !contains(one, choice.option)) return []
+    const token = one.token === undefined ? [] : [one.token]
+    const isRepeated = one.isMultiple && !isInRepetition
+    const parts =
+      one.type === 'oneof'
+        ? [one.parts.find((part) => contains(part, choice.option)) ?? one.parts[0]!]
+        : one.parts
+    let words = parts.flatMap((part) => wordsOf(part, isInRepetition || isRepeated))
+    if (parts.length === 0 && one.type !== 'pure-token') words = [wordFor(row, one, choice)]
+    if (one.isTokenMultiple) return times(choice.repeats, () => [...token, ...words]).flat()
+    return [...token, ...times(isRepeated ? choice.repeats : 1, () => words).flat()]
+  }
+  return syntax.flatMap((one) => wordsOf(one, false))
+}
+
+function wordFor(row: CommandRow, { name, token, type }: ArgumentDocs, choice: Choice): string {
+  const isDestination = /^(?:dest|dst|newkey)/.test(name) || token?.startsWith('STORE') === true
+  if (type === 'key') return isDestination ? OTHER_KEY : KEY
+  if (name === 'path') return choice.path
+  if (/^num(?:keys|fields|ids)$/.test(name)) return String(choice.repeats)
+  if (choice.number !== undefined && OFFSETS_AND_COUNTS.test(name)) return choice.number
+  if (type === 'unix-time') return name.endsWith('milliseconds') ? '4000000000000' : '4000000000'
+  if (row.group === 'sorted-set' && row.name.includes('lex') && /^m(?:in|ax)$/.test(name))
+    return name === 'min' ? '-' : '+'
+  return (
+    (WORDS_OF_COMMAND_OR_GROUP[row.name] ?? WORDS_OF_COMMAND_OR_GROUP[row.group])?.[name] ??
+    WORDS[name] ??
+    (type === 'integer' || type === 'double' ? '1' : '0')
+  )
+}
+
+/** True for a short request that has replied with a huge element, or may have copied one. */
+export function isWorthRepeating(
+  request: Request,
+  { shape }: Target,
+  replyBytes: number,
+  sizes: Sizes,
+): boolean {
+  const isShort = request.length < 20 && request.every((word) => word.length < 1000)
+  return (
+    isShort &&
+    ((shape !== 'tiny' && replyBytes >= sizes.hugeBytes) || (shape === 'huge' && request.includes(OTHER_KEY)))
+  )
+}
+
+/** The request many times as one transaction, and as one script. Each round writes to another destination. */
+export function repetitionsOf(request: Request, { repeats }: Sizes): Request[][] {
+  const rounds = times(repeats, (i) => request.map((word) => (word === OTHER_KEY ? `${word}${i}` : word)))
+  const script = `for i = 0, ${repeats - 1} do
+    local words = {}
+    for at, word in ipairs(ARGV) do words[at] = word == '${OTHER_KEY}' and word .. i or word end
+    redis.pcall(unpack(words))
+  end`
+  return [[['MULTI'], ...rounds, ['EXEC']], [['EVAL', script, '1', KEY, ...request]]]
+}
+
+/** Removes all that an attack may have created. */
+export function cleanUp({ repeats }: Sizes): Request[] {
+  const remove = ['DEL', KEY, OTHER_KEY, ...times(repeats, (i) => `${OTHER_KEY}${i}`)]
+  return [remove, ['SELECT', '1'], remove, ['SELECT', '0']]
+}
+
+export function describe(requests: readonly Request[]): string {
+  const request = requests[requests.length > 1 ? 1 : 0]!
+  const words = request.slice(0, 12).map((word) => word.slice(0, 20))
+  return `${requests.length > 1 ? 'MULTI of ' : ''}${words.join(' ')} (${request.length} words)`
+}

@@ -1,0 +1,193 @@
+/*
+ * The memory budget of a request, in one process and with limits of 1 MB. This sees buffers, replies, effects and the store;
+ * test/process/memory-attacks.test.ts runs the same attacks against real nodes, and sees the heap too.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { emptyLargePool } from '../../resp/index.ts'
+import { Config } from '../../src/config/index.ts'
+import { ByteReader } from '../../src/store/byte-writer.ts'
+import { EFFECT_PUT, EFFECT_RUN } from '../../src/store/effects/effect-header.ts'
+import { buffersMade } from '../support/made-buffers.ts'
+import * as attacks from './memory-attacks.ts'
+import { NodeStage } from './node-stage.ts'
+
+const MB = 2 ** 20
+const LIMITS = ['proto-max-bulk-len', 'proto-max-reply-len', 'collection-size-limit', 'request-memory-limit']
+const SMALL = Object.fromEntries(LIMITS.map((name) => [name, '1mb']))
+const SIZES: attacks.Sizes = { hugeBytes: 100_000, tinyCount: 100, repeats: 50, manyRepeats: 50 }
+const OVER_BUDGET = /-ERR the request needs more memory than request-memory-limit/
+
+/** A primary that records its effects, and a replica that applies them. */
+class Pair {
+  readonly primary: NodeStage
+  readonly replica: NodeStage
+
+  constructor(primarySettings: Record<string, string>, replicaSettings = primarySettings) {
+    this.primary = new NodeStage(primarySettings)
+    this.replica = new NodeStage(replicaSettings)
+    this.primary.node.effects.isOn = true
+  }
+
+  /** Runs the requests at the primary, and returns the last reply. */
+  run(requests: Iterable<attacks.Request>): string {
+    let reply = ''
+    for (const request of requests) reply = this.primary.sayList(request)
+    return reply
+  }
+
+  /** Returns the verbs of the effects. */
+  replicate(): number[] {
+    const { out } = this.primary.node.effects
+    const { replay } = this.replica.node
+    const verbs: number[] = []
+    for (const input = new ByteReader(out.bytes, 0, out.length); !input.isAtEnd; verbs.push(replay.verb))
+      assert.equal(replay.apply(input, this.replica.wallMs), 'applied')
+    out.clear()
+    return verbs
+  }
+}
+
+/** Returns the reply. */
+function attack(pair: Pair, requests: readonly attacks.Request[], targetName: string): string {
+  const { effects, space } = pair.primary.node
+  const [usedBytes, changes] = [space.usedBytes(), space.changes]
+  const name = `${attacks.describe(requests)} against ${targetName}`
+  let reply = ''
+  emptyLargePool()
+  const buffers = buffersMade(() => {
+    reply = pair.run(requests)
+  })
+  const sizes = { reply: reply.length, growth: space.usedBytes() - usedBytes, effects: effects.out.length }
+  for (const [what, bytes] of Object.entries(sizes))
+    assert.ok(bytes < 3 * MB, `${name}: ${what} of ${bytes} bytes`)
+  if (reply.startsWith('-') && requests[0]![0] !== 'EVAL')
+    assert.equal(space.changes, changes, `${name}: ${reply}`)
+  if (space.changes === changes)
+    assert.ok(sizes.growth < SIZES.hugeBytes, `${name}: leaks ${sizes.growth} bytes`)
+  buffers.push(...buffersMade(() => pair.replicate()))
+  for (const bytes of buffers) assert.ok(bytes <= 4 * MB, `${name}: a buffer of ${bytes} bytes`)
+  return reply
+}
+
+test('no command exceeds the limits with huge offsets and counts or repeated arguments, alone or repeated', () => {
+  const pair = new Pair(SMALL)
+  const { space } = pair.primary.node
+  const rows = attacks.attackedRows()
+  const neverAccepted = new Set(rows.filter(attacks.hasValidRequests).map(({ fullName }) => fullName))
+  for (const target of attacks.targets(SIZES)) {
+    let changesOfTarget = -1
+    const attackTarget = (requests: readonly attacks.Request[]): string => {
+      if (space.changes !== changesOfTarget)
+        pair.run([...attacks.cleanUp(SIZES), ...target.create(attacks.KEY)])
+      pair.replicate()
+      changesOfTarget = space.changes
+      const reply = attack(pair, requests, target.name)
+      pair.primary.node.state.waiters.onTick((pair.primary.wallMs += 1))
+      return reply
+    }
+    for (const row of rows.filter((one) => attacks.isAttackedWith(one, target))) {
+      for (const request of attacks.attacksOn(row, target, SIZES)) {
+        const reply = attackTarget([request])
+        if (reply.startsWith('-')) continue
+        neverAccepted.delete(row.fullName)
+        if (attacks.isWorthRepeating(request, target, reply.length, SIZES))
+          for (const requests of attacks.repetitionsOf(request, SIZES)) attackTarget(requests)
+      }
+    }
+  }
+  assert.deepEqual([...neverAccepted], [], 'teach memory-attacks.ts valid arguments for these commands')
+})
+
+test('the limits follow the memory of the node, and with plenty of memory they are those of Redis', () => {
+  const names = [
+    'proto-max-bulk-len',
+    'client-query-buffer-limit',
+    'collection-size-limit',
+    'request-memory-limit',
+  ] as const
+  const limitsOf = (config: Config): number[] => names.map((name) => config.number(name) / MB)
+  const config = new Config()
+  assert.deepEqual(limitsOf(config), [512, 1024, 600, 0])
+  config.set('maxmemory', '128mb')
+  assert.deepEqual(limitsOf(config), [16, 24, 64, 32])
+  config.set('proto-max-bulk-len', '100mb')
+  config.set('maxmemory', '0')
+  assert.deepEqual(limitsOf(config), [100, 1024, 600, 0])
+  assert.deepEqual(limitsOf(new Config(32_768 * MB)), [512, 1024, 600, 2048])
+})
+
+test('without replicas, a transaction or script that exceeds its budget keeps its first writes and makes no more', () => {
+  const stage = new NodeStage(SMALL)
+  stage.say('SETRANGE', 'big', '400000', 'x')
+  stage.say('MULTI')
+  for (const copy of ['a', 'b', 'c']) stage.say('COPY', 'big', copy)
+  stage.say('SET', 'd', 'small')
+  assert.match(stage.say('EXEC'), /^\*4\r\n:1\r\n:1\r\n(?:-ERR the request needs more memory.*\r\n){2}$/)
+  assert.equal(stage.say('EXISTS', 'c', 'd'), ':0\r\n')
+  assert.equal(stage.say('COPY', 'big', 'c'), ':1\r\n', 'the next request has a budget of its own')
+  const script = "for i = 1, 100 do redis.call('setrange', 'k' .. i, 400000, 'x') end"
+  assert.match(stage.say('EVAL', script, '0'), OVER_BUDGET)
+  assert.equal(stage.say('EXISTS', 'k1', 'k4'), ':1\r\n')
+})
+
+test('RESTORE counts what a short payload becomes in the store', () => {
+  const source = new NodeStage()
+  source.sayList(['SADD', 'set', ...Array.from({ length: 50_000 }, (_, i) => String(i))])
+  source.say('JSON.SET', 'object', '$', `{${Array.from({ length: 50_000 }, (_, i) => `"${i}":0`)}}`)
+  for (const key of ['set', 'object']) {
+    const payload = source
+      .say('DUMP', key)
+      .replace(/^\$\d+\r\n/, '')
+      .slice(0, -2)
+    assert.match(
+      new NodeStage({ 'request-memory-limit': '1mb' }).say('RESTORE', key, '0', payload),
+      OVER_BUDGET,
+    )
+    assert.equal(new NodeStage().say('RESTORE', key, '0', payload), '+OK\r\n')
+  }
+})
+
+test('all paths of a JSON command count together, also without a memory limit', () => {
+  const paths = new Array<string>(60).fill(`$${'.a'.repeat(32_000)}`)
+  assert.match(new NodeStage({ maxmemory: '128mb' }).say('JSON.GET', 'missing', ...paths), OVER_BUDGET)
+  assert.match(new NodeStage().say('JSON.GET', 'missing', ...paths), /^-ERR the JSON path/)
+})
+
+test('a replica with lower limits applies what its primary has accepted, and builds no reply', () => {
+  const pair = new Pair({}, SMALL)
+  const element = 'x'.repeat(2 * MB)
+  pair.run([
+    ['SETRANGE', 'string', String(2 * MB), 'x'],
+    ['SETBIT', 'bits', String(16 * MB), '1'],
+    ['RPUSH', 'list', element, element],
+    ['JSON.SET', 'json', '$', `[[${'0,'.repeat(50_000)}0]]`],
+  ])
+  pair.replicate()
+  pair.run([
+    ['LPOP', 'list', '2'],
+    ['JSON.ARRPOP', 'json', '$[0]'],
+  ])
+  emptyLargePool()
+  assert.deepEqual(
+    buffersMade(() => pair.replicate()).filter((bytes) => bytes > MB),
+    [],
+  )
+  assert.equal(pair.replica.say('STRLEN', 'bits'), `:${2 * MB + 1}\r\n`)
+})
+
+test('an expensive write is replicated as its result, unless the result is more expensive', () => {
+  const pair = new Pair({})
+  const verbsOf = (tookUs: number, ...request: string[]): number[] => {
+    pair.primary.stepUs = tookUs
+    pair.run([request])
+    return pair.replicate()
+  }
+  assert.deepEqual(verbsOf(1, 'JSON.SET', 'small', '$', '{"abc":1}'), [EFFECT_RUN])
+  assert.deepEqual(verbsOf(1, 'JSON.SET', 'large', '$', `[1,"${'x'.repeat(MB)}"]`), [EFFECT_RUN])
+  assert.deepEqual(verbsOf(20_000, 'JSON.SET', 'small', '$.abc', '2'), [EFFECT_PUT])
+  assert.deepEqual(verbsOf(20_000, 'JSON.SET', 'large', '$[0]', '2'), [EFFECT_RUN])
+  assert.equal(pair.replica.say('JSON.GET', 'small'), '$9\r\n{"abc":2}\r\n')
+  verbsOf(1, 'JSON.SET', 'wide', '$', `{${Array.from({ length: 900 }, (_, i) => `"${100 + i}":0`)}}`)
+  assert.deepEqual(verbsOf(1, 'JSON.MSET', 'wide', `$["100"${',"zzz"'.repeat(5000)}]`, '1'), [EFFECT_PUT])
+})

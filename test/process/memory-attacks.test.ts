@@ -1,0 +1,61 @@
+/*
+ * Every command is attacked through a replica (test/commands/memory-attacks.ts), on three persistent nodes that are killed above
+ * 512 MB. None may die, and they must start again from their files.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import * as attacks from '../commands/memory-attacks.ts'
+import type { Reply } from '../support/reply.ts'
+import { MB, SmallMesh } from '../support/small-mesh.ts'
+
+const SIZES: attacks.Sizes = { hugeBytes: 4 * MB, tinyCount: 300_000, repeats: 150, manyRepeats: 100_000 }
+/** With the target and a copy of it, the nodes are nearly full. */
+const BALLAST_MB = 60
+
+function bytesOf({ value }: Reply): number {
+  return typeof value === 'string' ? value.length : value.reduce((sum, one) => sum + bytesOf(one), 0)
+}
+
+async function attackTarget(small: SmallMesh, target: attacks.Target): Promise<void> {
+  const sizeOfTarget = async (): Promise<number> =>
+    Number((await small.call('MEMORY', 'USAGE', attacks.KEY)).value) || 0
+  const create = async (): Promise<number> => {
+    await small.send(`creating ${target.name}`, [...attacks.cleanUp(SIZES), ...target.create(attacks.KEY)])
+    return sizeOfTarget()
+  }
+  const fullSize = await create()
+  assert.equal(fullSize === 0, target.shape === 'missing', `${target.name} is created`)
+  const attack = async (requests: readonly attacks.Request[]): Promise<Reply> => {
+    const reply = await small.send(`${attacks.describe(requests)} against ${target.name}`, requests)
+    const size = await sizeOfTarget()
+    if (size < fullSize / 2 || size > fullSize * 2 || requests.length > 1 || requests[0]![0] === 'EVAL')
+      await create()
+    return reply
+  }
+  for (const row of attacks.attackedRows().filter((one) => attacks.isAttackedWith(one, target))) {
+    let isRepeated = false
+    for (const request of attacks.attacksOn(row, target, SIZES)) {
+      const reply = await attack([request])
+      if (
+        isRepeated ||
+        reply.type === 'error' ||
+        !attacks.isWorthRepeating(request, target, bytesOf(reply), SIZES)
+      )
+        continue
+      isRepeated = true
+      for (const requests of attacks.repetitionsOf(request, SIZES)) await attack(requests)
+    }
+  }
+}
+
+test('no attack on any command kills a node, and all nodes restart afterwards', async (t) => {
+  const small = await SmallMesh.start(t, 'auto')
+  for (let i = 0; i < BALLAST_MB; i++) await small.call('SET', `ballast:${i}`, 'b'.repeat(MB))
+  for (const target of attacks.targets(SIZES)) {
+    await attackTarget(small, target)
+    console.log(`${target.name}: ${small.watcher.describe()}`)
+  }
+  await small.restart()
+  assert.equal((await small.call('STRLEN', 'ballast:0')).value, String(MB))
+  t.diagnostic(`peaks: ${small.watcher.describe()}`)
+})

@@ -1,0 +1,83 @@
+/* Three persistent nodes as in compose.yaml: `maxmemory 128mb`, and killed above 512 MB resident. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { TestContext } from 'node:test'
+import { MEMORY_ENVIRONMENT } from '../../src/process/memory-environment.ts'
+import { MemoryWatcher } from './memory-watcher.ts'
+import { type MeshMember, MeshProcesses } from './mesh-processes.ts'
+import { encodeRequest, type Reply } from './reply.ts'
+import type { RespSocket } from './resp-socket.ts'
+
+export const MB = 2 ** 20
+const DEADLINE_MS = 120_000
+
+export class SmallMesh {
+  readonly mesh: MeshProcesses
+  readonly watcher: MemoryWatcher
+  readonly #folders: readonly string[]
+  #client: RespSocket | undefined
+
+  private constructor(mesh: MeshProcesses, folders: readonly string[]) {
+    this.mesh = mesh
+    this.watcher = new MemoryWatcher(mesh, 512 * MB)
+    this.#folders = folders
+  }
+
+  /** The nodes and their files are removed when the test ends. */
+  static async start(t: TestContext, placement: 'auto' | 'spread'): Promise<SmallMesh> {
+    const root = mkdtempSync(join(tmpdir(), 'hypercache-small-'))
+    const folders = [1, 2, 3].map((number) => mkdtempSync(join(root, `${number}-`)))
+    const flags = ['--placement', placement, '--maxmemory', '128mb', '--appendonly', 'yes']
+    const ownFlags = folders.map((folder) => ['--dir', folder])
+    const small = new SmallMesh(await MeshProcesses.start(3, flags, ownFlags, MEMORY_ENVIRONMENT), folders)
+    t.after(async () => {
+      small.watcher.stop()
+      await small.mesh.kill()
+      rmSync(root, { recursive: true })
+    })
+    return small
+  }
+
+  /** Sends the requests through a replica of the key `k` as one pipeline, and returns the last reply. No node may die of them. */
+  async send(name: string, requests: Iterable<readonly string[]>): Promise<Reply> {
+    if (this.#client?.isClosed !== false) this.#client = await (await this.mesh.byRank())[1]!.connect()
+    const encoded = [...requests].map((request) => encodeRequest(request))
+    for (const bytes of encoded) this.#client.send(bytes)
+    const replies = await this.#client.take(encoded.length, DEADLINE_MS)
+    this.assertAlive(name)
+    return replies[encoded.length - 1] ?? { type: 'closed', value: 'closed' }
+  }
+
+  call(...request: string[]): Promise<Reply> {
+    return this.send(request[0]!, [request])
+  }
+
+  assertAlive(after: string): void {
+    this.watcher.look()
+    const message = `after ${after}: ${this.watcher.describe()}`
+    assert.deepEqual([[...this.watcher.killed], this.mesh.running.length], [[], 3], message)
+    for (const { server } of this.mesh.members)
+      assert.doesNotMatch(server.output, /unhandled|uncaught|unexpected error|defect/i, message)
+  }
+
+  /** Kills all nodes, and starts them from their files. */
+  async restart(): Promise<void> {
+    this.assertAlive('the last request')
+    await this.mesh.kill()
+    const seeds = this.mesh.members.map(({ bus }) => bus)
+    await Promise.all(this.mesh.members.map((member) => member.start(seeds)))
+    await this.mesh.formed(3, DEADLINE_MS)
+    this.assertAlive('the restart')
+  }
+
+  /** Kills one node, and starts it without its files. */
+  async replace(member: MeshMember): Promise<void> {
+    await member.kill()
+    rmSync(this.#folders[this.mesh.members.indexOf(member)]!, { recursive: true })
+    await this.mesh.restart(member)
+    await this.mesh.formed(3, DEADLINE_MS)
+    this.assertAlive('the transfer to an empty node')
+  }
+}
