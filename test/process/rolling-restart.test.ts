@@ -10,6 +10,7 @@ import test from 'node:test'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { HTTP_OFFSET } from '../../src/config/ports.ts'
+import { isDataFile } from '../../src/disk/manifest.ts'
 import { PROTOCOL } from '../../src/transport/verbs.ts'
 import { get, hypercache, until } from '../management/operator.ts'
 import { eventually } from '../support/eventually.ts'
@@ -95,12 +96,15 @@ async function sendKept(mesh: MeshProcesses, column: 0 | 1): Promise<unknown[]> 
   )
 }
 
-function hasPlainToken(folder: string): boolean {
+function hasPlainToken(dir: string): boolean {
+  const folder = join(dir, 'appendonlydir')
+  const names = readdirSync(folder).filter(isDataFile)
   try {
-    return readdirSync(folder).some((name) => readFileSync(join(folder, name)).includes(TOKEN))
-  } catch {
+    return names.some((name) => readFileSync(join(folder, name)).includes(TOKEN))
+  } catch (error) {
     // A snapshot has just removed one of the files.
-    return true
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return true
+    throw error
   }
 }
 
@@ -159,7 +163,8 @@ test('a mesh with disks is upgraded from the last release', { timeout: 400_000 }
   await untilReply(mesh.at(0), ['GET', 'logged'], ({ value }) => value === 'after the snapshot')
   // A node that cannot read its files refills from the others, which would hide a change of the format.
   for (const { server } of mesh.members) assert.match(server.output, /the disk is loaded.*"keys":[1-9]/)
-  for (const [, path] of disks) assert.doesNotMatch(readdirSync(path!).join(), /damaged/)
+  for (const [, path] of disks)
+    assert.doesNotMatch(readdirSync(join(path!, 'appendonlydir')).join(), /damaged/)
   await eventually(
     'no file has the token in plain text',
     () => !disks.some(([, path]) => hasPlainToken(path!)),
