@@ -3,13 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { Redis } from 'ioredis'
 import { eventually } from '../support/eventually.ts'
-import { until, withMesh } from '../support/mesh-processes.ts'
+import { type MeshMember, until, withMesh } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
 import { absenceOf, CELERY, Program, SIDEKIQ } from './frameworks.ts'
 
 const PATIENCE_MS = 120_000
 const JOBS_BETWEEN = 100
+const JOBS_AFTER_KILL = 50
 
 async function untilMoreAreDone(program: Program, count = JOBS_BETWEEN): Promise<void> {
   const goal = program.reported('done').length + count
@@ -20,40 +22,91 @@ async function untilMoreAreDone(program: Program, count = JOBS_BETWEEN): Promise
   )
 }
 
-/** Celery can lose the job that is on its way when the worker's own node is killed, as it does with Redis (docs/use/libraries.md). */
-async function assertAllDone(program: Program): Promise<void> {
-  program.stopProducing()
-  const missing = (): string[] => {
-    const done = new Set(program.reported('done'))
-    return program.reported('confirmed').filter((job) => !done.has(job))
-  }
+/** Where a framework keeps its waiting jobs, and where a job's number is in an element of these lists. */
+const QUEUES = [
+  { framework: CELERY, lists: ['celery'], jobNumber: /"argsrepr": "\((\d+),\)"/ },
+  { framework: SIDEKIQ, lists: ['queue:default', 'queue:critical'], jobNumber: /"args":\[(\d+)\]/ },
+]
+
+type Queues = (typeof QUEUES)[number]
+
+function notDone(program: Program, jobs: readonly string[]): string[] {
+  const done = new Set(program.reported('done'))
+  return jobs.filter((job) => !done.has(job))
+}
+
+/** Without `jobs`, it waits for all confirmed jobs, including those that are reported meanwhile. */
+async function untilDone(program: Program, jobs = () => program.reported('confirmed')): Promise<void> {
   await eventually(
-    () => `lost jobs: ${missing()}\n${program.output}`,
-    () => missing().length === 0,
+    () => `lost jobs: ${notDone(program, jobs())}\n${program.output}`,
+    () => notDone(program, jobs()).length === 0,
     PATIENCE_MS,
   )
 }
 
-for (const framework of [CELERY, SIDEKIQ]) {
+async function queuedJobs(member: MeshMember, { jobNumber, lists }: Queues): Promise<Set<string>> {
+  const client = new Redis(member.port)
+  try {
+    const elements = await Promise.all(lists.map((list) => client.lrange(list, 0, -1)))
+    return new Set(elements.flat().map((element) => jobNumber.exec(element)![1]!))
+  } finally {
+    client.disconnect()
+  }
+}
+
+/**
+ * Kills the node of the worker, and returns the jobs that were in flight there: popped from their queue, but not done. Only these
+ * may be lost, as with Redis (docs/use/libraries.md). The worker cannot pop another job until its node is restarted.
+ */
+async function killWorkerNode(
+  program: Program,
+  queues: Queues,
+  workerNode: MeshMember,
+  otherNode: MeshMember,
+): Promise<string[]> {
+  const confirmed = program.reported('confirmed')
+  // A job that an earlier kill has lost must not pass as in flight.
+  const earlier = [...confirmed]
+  await untilDone(program, () => earlier)
+  await workerNode.kill()
+  // Once the producer has gone on, it has also reported every job that the worker could pop.
+  const goal = confirmed.length + JOBS_AFTER_KILL
+  await eventually(
+    () => program.output,
+    () => confirmed.length >= goal,
+    PATIENCE_MS,
+  )
+  const open = notDone(program, confirmed)
+  const queued = await queuedJobs(otherNode, queues)
+  assert.ok(queued.has(open.at(-1)!), 'a job that was added after the kill is in its queue')
+  return open.filter((job) => !queued.has(job))
+}
+
+for (const queues of QUEUES) {
+  const { framework } = queues
   test(
-    `${framework.title} loses no job while each node is killed in turn`,
+    `while each node is killed in turn, ${framework.title} loses at most the jobs in flight at the node of its worker`,
     { skip: absenceOf(framework) },
     (t) =>
       withMesh(3, [], async (mesh) => {
         const members = await mesh.byRank()
-        const program = new Program(framework, members[1]!, members[2]!, 'produce')
+        const [producerNode, workerNode] = [members[1]!, members[2]!]
+        const program = new Program(framework, producerNode, workerNode, 'produce')
         t.after(() => program.kill())
+        let inFlight: string[] = []
         for (const member of members) {
           await untilMoreAreDone(program)
-          await member.kill()
+          if (member === workerNode) inFlight = await killWorkerNode(program, queues, member, producerNode)
+          else await member.kill()
           await mesh.restart(member)
           await mesh.formed(3)
         }
         await untilMoreAreDone(program)
-        await assertAllDone(program)
-        t.diagnostic(
-          `${program.reported('confirmed').length} jobs, ${program.reported('failed').length} not confirmed`,
-        )
+        program.stopProducing()
+        const confirmed = program.reported('confirmed')
+        await untilDone(program, () => confirmed.filter((job) => !inFlight.includes(job)))
+        t.diagnostic(`${confirmed.length} jobs, ${program.reported('failed').length} not confirmed`)
+        t.diagnostic(`${inFlight.length} in flight, ${notDone(program, inFlight).length} of them lost`)
       }),
   )
 }
@@ -70,7 +123,8 @@ test('under Celery two new nodes stand by, and no task fails', { skip: absenceOf
     // Each takes at least 20 ms, so this is twice `spread-after`.
     await untilMoreAreDone(program, 200)
     await until(late[1]!, ['MESH', 'PLACEMENT'], (reply) => standsBy.test(show(reply, 2000)))
-    await assertAllDone(program)
+    program.stopProducing()
+    await untilDone(program)
     assert.deepEqual(program.reported('failed'), [])
   }),
 )
