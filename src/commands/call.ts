@@ -97,6 +97,7 @@ export class Call {
     const args = this.args
     const ref = this.space.lookupRead(this.database, args.bytes, args.starts[i]!, args.ends[i]!)
     if (ref === 0) this.notify(NOTIFY_KEY_MISS, 'keymiss', i)
+    else if (this.space.snapshots !== null && this.row.mayWrite(args)) this.space.snapshots.beforeChange(ref)
     return ref
   }
 

@@ -74,6 +74,24 @@ const ROWS: readonly Row[] = [
     ],
   },
   {
+    name: 'snapshots',
+    beyond: 'another export waits for up to 30 s, and then fails',
+    read: ({ node: { snapshots } }) => [
+      snapshots.count,
+      snapshots.limits.countMax,
+      snapshots.counters.refused,
+    ],
+  },
+  {
+    name: 'snapshot-bytes',
+    beyond: 'the export that is too far behind the writers fails; writers never wait',
+    read: ({ node: { snapshots } }) => [
+      snapshots.heldBytes,
+      snapshots.limits.bytesMax,
+      snapshots.counters.overflowed,
+    ],
+  },
+  {
     name: 'evaluated-scripts',
     beyond: 'scripts that were not used lately are evicted',
     read: ({ node }) => {

@@ -59,6 +59,7 @@ import { RollCall } from './roll-call.ts'
 import { MeshRouting } from './routing.ts'
 import { MeshScripts } from './scripts.ts'
 import type { MeshSettings } from './settings.ts'
+import { MeshSnapshots } from './snapshots.ts'
 import { UsedSignatures } from './used-signatures.ts'
 import { MeshUsers } from './users.ts'
 
@@ -195,6 +196,7 @@ export class MeshNode implements MeshParts {
     state.slowLog.offsetUs = state.clients.idBase % 1000
     state.directivePeers = this.directives
     state.userPeers = this.users
+    this.node.snapshotSource = new MeshSnapshots(this)
     pause.onEnd = () => this.flush()
     if (spans !== null) {
       spans.nodeName = this.settings.name

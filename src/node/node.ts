@@ -50,6 +50,7 @@ import { DEFRAGMENTATION_MS, Defragmentation } from '../store/memory/defragmenta
 import { dropIdleSegments, reservedBytes } from '../store/memory/held-memory.ts'
 import { IdleMemory } from './idle-memory.ts'
 import { applySettings } from './settings.ts'
+import { type SnapshotSource, Snapshots } from './snapshots.ts'
 import { TracedConnection } from './traced-connection.ts'
 
 /** Share of a cycle that active expiry may take, and what each step of `active-expire-effort` adds, as in Redis. */
@@ -81,6 +82,9 @@ export class Node {
   readonly #fieldExpiry: ExpiryCycle
   readonly defragmentation: Defragmentation
   readonly idleMemory: IdleMemory
+  readonly snapshots: Snapshots
+  /** Where an export gets its snapshots. A mesh replaces it. */
+  snapshotSource: SnapshotSource
   readonly serverLimits = defaultServerLimits()
   /** Time between two cycles: 1000 / hz. */
   cycleMs = 100
@@ -136,6 +140,7 @@ export class Node {
     this.executor = new Executor(this.state, call)
     this.dispatch = new Dispatch(this.state, this.table, this.executor, this.eviction)
     this.replay = new Replay(this.state, this.table)
+    this.snapshotSource = this.snapshots = new Snapshots(this.state)
     this.state.runRow = (session, row, args) => this.executor.executeQueued(session, row as CommandRow, args)
     const scripts = new ScriptRunner(this.executor)
     this.state.scripting.run = (script, keyCount) => scripts.run(script, keyCount)
@@ -230,6 +235,7 @@ export class Node {
     if (state.waiters.readyCount !== 0) this.dispatch.serveWaiters()
     if (state.tracking.isOn) state.tracking.flush()
     this.#evictClients()
+    this.snapshots.closeIdle()
     state.log.onTick()
     state.channels.slow.onTick(state.ports.monotonicUs() / 1000)
     this.idleMemory.onCycle(state.ports.monotonicUs() / 1000)

@@ -100,7 +100,7 @@ export const COMMANDS = {
   },
   export: {
     operand: 'FILE',
-    summary: 'Write all keys and functions to an RDB file',
+    summary: 'Write a point-in-time snapshot to an RDB file',
     flags: {
       '--valkey': 'Write the expiry of fields for Valkey 9, and not for Redis 7.4',
       ...AS_USER,

@@ -27,6 +27,11 @@ import { readValue, skipModuleItems, skipValue } from './read-value.ts'
 const HEADER_BYTES = 9
 const FIRST_VERSION_WITH_CHECKSUM = 5
 
+/** The auxiliary field of our exports that says what is one point in time: `all-keys` or `per-slot`. */
+export const CONSISTENCY_FIELD = 'hypercache-consistency'
+/** The beginning of the error that a node sends in place of a file, or of its remainder. */
+export const SNAPSHOT_FAILED = 'ERR the snapshot has failed: '
+
 const scratch = new ByteWriter()
 
 /** A key with its value, as DUMP gives it. */
@@ -48,13 +53,13 @@ export class FileKey implements DumpedKey {
   readonly nameRange: ByteRange
   /** The value as the file has it. */
   readonly body: ByteRange
-  readonly #type: number
+  readonly type: number
   readonly #version: number
   #payload: Buffer | undefined
 
   constructor(nameRange: ByteRange, type: number, body: ByteRange, version: number) {
     this.nameRange = nameRange
-    this.#type = type
+    this.type = type
     this.body = body
     this.#version = version
   }
@@ -76,7 +81,7 @@ export class FileKey implements DumpedKey {
     const { bytes, end, start } = this.body
     const { length } = out
     out.reserve(1 + end - start + FOOTER_BYTES)
-    out.u8(this.#type)
+    out.u8(this.type)
     out.raw(bytes, start, end)
     writeFooter(out, this.#version, length)
   }
@@ -225,9 +230,20 @@ export class RdbFileWriter {
     this.#out.raw(header, 0, header.length)
   }
 
-  /** The reply to FUNCTION DUMP. */
-  addLibraries(payload: Buffer): void {
-    this.#out.raw(payload, 0, payload.length - FOOTER_BYTES)
+  addAuxiliary(name: string, value: string): void {
+    this.#out.u8(OPCODE.auxiliary)
+    for (const text of [name, value]) writeString(this.#out, Buffer.from(text, 'latin1'))
+  }
+
+  addLibrary(source: Buffer): void {
+    this.#out.u8(OPCODE.function)
+    writeString(this.#out, source)
+  }
+
+  /** Records that are encoded already, and that select their own databases. */
+  addRecords(bytes: Buffer): void {
+    this.#out.raw(bytes, 0, bytes.length)
+    this.#database = -1
   }
 
   add({ database, expiryMs, name, payload }: DumpedKey): void {

@@ -33,13 +33,18 @@ const entry = new ByteWriter()
 
 /** The reply to DUMP. `out` must be empty. */
 export function writePayload(space: Keyspace, ref: number, out: ByteWriter): void {
+  writeTypeAndValue(space, ref, out)
+  writeFooter(out, VERSION_OF_TYPE[out.bytes[0]!] ?? OLDEST_VERSION)
+}
+
+/** Appends the RDB type of an entry, and then its value. */
+export function writeTypeAndValue(space: Keyspace, ref: number, out: ByteWriter): void {
   if (space.entries.typeOf(ref) === TYPE_STREAM) writeStream(streamOf(space, ref), out)
   else {
     writeEntry(space, ref, entry)
     writeValue(entry, out, false)
     entry.clear()
   }
-  writeFooter(out, VERSION_OF_TYPE[out.bytes[0]!] ?? OLDEST_VERSION)
 }
 
 /** Writes the type and the value of an entry that is no stream. */

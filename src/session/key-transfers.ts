@@ -1,6 +1,6 @@
 /**
  * Key transfers [Data]: the port for the commands that move keys over a connection of their own (process/transfer/node-transfers.ts).
- * They run at the node of their client, and reach the keys as any client does. Each replies to its session later.
+ * They run at the node of their client, whichever nodes have the keys. Each replies to its session later.
  */
 import type { Session } from './session.ts'
 

@@ -24,6 +24,7 @@ import type { KeyspaceObserver, RemoveReason } from './keyspace-observer.ts'
 import { Arena, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
 import { NO_EXPIRY, overwritePlain } from './plain-string.ts'
 import { SlotDigest } from './slot-digest.ts'
+import type { SnapshotHooks } from './snapshot-hooks.ts'
 import type { Tombstones } from './tombstones.ts'
 
 /** Per-slot arrays: table heads (twice, to grow), digest, expiry count and bound, term. */
@@ -53,7 +54,9 @@ export class Keyspace {
   journal: Journal | null = null
   /** The removed keys; null outside a mesh. */
   tombstones: Tombstones | null = null
-  /** Number of watched keys and blocked clients. While it is 0, the observer is not told of changes. */
+  /** Null while no point-in-time snapshot is open. */
+  snapshots: SnapshotHooks | null = null
+  /** Number of watched keys and blocked clients, plus 1 for snapshots. While it is 0, the observer is not told of changes. */
   attention = 0
   /** Wall time of the running command. */
   nowMs = 0
@@ -108,6 +111,12 @@ export class Keyspace {
 
   /** The entry of a key, or 0. Removes an expired entry. Leaves statistics and access clock alone. */
   peek(database: number, key: Uint8Array, start: number, end: number): number {
+    const ref = this.#lookup(database, key, start, end)
+    if (this.snapshots !== null && ref !== 0) this.snapshots.beforeChange(ref)
+    return ref
+  }
+
+  #lookup(database: number, key: Uint8Array, start: number, end: number): number {
     let ref = this.#foundRef
     // Scripts, replays and hot keys ask for one key many times. Comparing it is cheaper than hashing it, unless that was done ahead.
     if (ref === 0 || this.ahead.keys.shows(key) || !this.#holds(ref, database, key, start, end)) {
@@ -128,9 +137,12 @@ export class Keyspace {
     return expiryMs !== 0 && expiryMs <= this.nowMs && !this.ignoresExpiry && !this.isExpirySuspended
   }
 
-  /** For reading commands: counts a hit or a miss and stamps the access clock. */
+  /**
+   * For reading commands: counts a hit or a miss and stamps the access clock. Unlike the other lookups it does not save the entry
+   * for open snapshots, so a caller that goes on to modify it must call `snapshots.beforeChange`.
+   */
   lookupRead(database: number, key: Uint8Array, start: number, end: number): number {
-    const ref = this.peek(database, key, start, end)
+    const ref = this.#lookup(database, key, start, end)
     if (ref === 0) this.stats.misses++
     else {
       this.stats.hits++
@@ -410,6 +422,7 @@ export class Keyspace {
   }
 
   #reset(): void {
+    this.snapshots?.beforeClear()
     this.fieldExpiries = null
     this.entries.reset()
     this.index.reset()
@@ -465,12 +478,14 @@ export class Keyspace {
     this.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1] = version
     u32[word + 4] = term
     this.digest.add(slot, u32, word)
+    if (this.snapshots !== null) this.snapshots.afterChange(ref)
   }
 
   /** All steps of a removal except for the index. */
   #discard(slot: number, ref: number, reason: RemoveReason): void {
     const entries = this.entries
     const database = entries.databaseOf(ref)
+    if (this.snapshots !== null) this.snapshots.beforeRemove(ref)
     if (this.observer !== null) this.observer.onRemoved(database, ref, reason)
     if (entries.expiryOf(ref) !== 0) this.expiries.onGone(slot, database)
     const u32 = this.arena.u32[ref >>> SEGMENT_SHIFT]!

@@ -574,6 +574,30 @@ export const verbs = {
     bodyBytesMax: 2 ** 18,
     answer: { fields: [], bodyBytesMax: 2 ** 18 },
   },
+  /**
+   * Opens a point-in-time snapshot (mesh/snapshots.ts). Body: a byte for each slot, 1 if it is wanted. Reply: the id of the snapshot,
+   * and its slots in the same form.
+   */
+  snapshotOpen: {
+    number: 113,
+    name: 'snapshot-open',
+    isForEdgeKeys: true,
+    isPausable: true,
+    fields: [],
+    bodyBytesMax: 2 ** 14,
+    answer: { fields: [isU32], bodyBytesMax: 2 ** 14 },
+  },
+  /** The id of a snapshot, and the number of bytes read so far. Reply: whether this is the last chunk, and its bytes. */
+  snapshotRead: {
+    number: 114,
+    name: 'snapshot-read',
+    isForEdgeKeys: true,
+    isPausable: true,
+    fields: [isU32, isCount],
+    bodyBytesMax: 0,
+    answer: { fields: [isFlag], bodyBytesMax },
+  },
+  snapshotClose: { ...notice, number: 115, name: 'snapshot-close', isForEdgeKeys: true, fields: [isU32] },
   /** mesh/roll-call.ts. Reply: whether the receiver knows a mesh, and its roll as JSON. */
   rollCall: {
     number: 103,

@@ -43,6 +43,11 @@ const REACHED: Readonly<Record<string, Reached>> = {
   'function-libraries-bytes': ['scripting/limits', 'loading is refused above script-cache-limit'],
   'long-script-held-bytes': ['scripting/limits', 'a pause reports when it is full'],
   'refused-scripts': ['scripting/limits', 'the list of refused scripts drops the oldest'],
+  snapshots: ['node/snapshots', 'a fifth snapshot is refused, and snapshots that nobody reads are dropped'],
+  'snapshot-bytes': [
+    'node/snapshots',
+    'a snapshot fails and frees its memory when the old values exceed the limit, and writes go on',
+  ],
   'parked-requests': [
     'routing/parking',
     'a request above the limit is refused and counted, and a free place is used again',

@@ -201,6 +201,7 @@ export const ROWS: readonly Row[] = [
       'test/simulation/config-precedence.test.ts',
       'test/simulation/directives.test.ts',
       'test/simulation/edge-nodes.test.ts',
+      'test/simulation/exports.test.ts',
       'test/simulation/flushes.test.ts',
       'test/simulation/mesh-keys.test.ts',
       'test/simulation/frames.test.ts',
@@ -263,6 +264,7 @@ export const ROWS: readonly Row[] = [
       'test/process/mesh-kills.test.ts',
       'test/process/mesh-memory-limit.test.ts',
       'test/process/mesh-repair.test.ts',
+      'test/transfer/backup-failovers.test.ts',
     ],
   },
 ]

@@ -42,6 +42,7 @@ tls:
 
 backup:
   # A PersistentVolumeClaim of yours, which outlives the release. With it, a CronJob exports all keys to an RDB file there.
+  # The file is a point-in-time snapshot, so writers need not stop. A failed job leaves no file and removes no older one.
   existingClaim: ""
   schedule: "0 3 * * *"
   # The number of files.

@@ -58,6 +58,7 @@ export function removeExpiredFields(call: Call, ref: number, rangesMax: number):
   const large = largeTableOf(space, ref)
   if (!space.isPast(large.firstExpiryMs)) return large.firstExpiryMs
   if (!isServed(node.servedSlots, space.slotOfRef(ref))) return firstFieldExpiry(space, ref)
+  space.snapshots?.beforeChange(ref)
   const { entries, stats } = space
   const database = entries.databaseOf(ref)
   const start = entries.keyStart(ref)

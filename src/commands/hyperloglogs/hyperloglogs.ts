@@ -103,6 +103,7 @@ function pfcount(call: Call): void {
   replyCount(call, count)
   // The cached count is a part of the value, so only the primary writes it.
   if (count > Number.MAX_SAFE_INTEGER || !isServed(call.node.servedSlots, space.slotOfRef(ref))) return
+  space.snapshots?.beforeChange(ref)
   const cache = value.bytes.subarray(value.start + CACHE_AT, value.start + HEAD_BYTES)
   cache.writeBigInt64LE(BigInt(count))
   space.entries.setFlags(ref, FLAG_RAW)

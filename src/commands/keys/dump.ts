@@ -262,7 +262,7 @@ export const dumpCommands: readonly Command[] = [
     serve: sync,
     since: '1.0.0',
     complexity: 'O(N) for N keys in the mesh',
-    summary: 'Sends all keys of the mesh as an RDB file, for redis-cli --rdb',
+    summary: 'Sends a point-in-time snapshot of the mesh as an RDB file, for redis-cli --rdb',
   },
   {
     ...OF_SERVER,

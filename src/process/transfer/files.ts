@@ -1,34 +1,18 @@
-/** Files [Adapter]: `hypercache import FILE` and `hypercache export FILE`. Both end with a comparison of the file and the mesh. */
-import { randomUUID } from 'node:crypto'
-import { type FileHandle, open, rename, rm } from 'node:fs/promises'
+/** Files [Adapter]: reads RDB files, and `hypercache import FILE`, which ends with a comparison of the file and the mesh. */
+import { type FileHandle, open } from 'node:fs/promises'
 import { counted } from '../../log/operator-log.ts'
-import { VALKEY_VERSION, writeFooter } from '../../rdb/rdb-bytes.ts'
-import { type DumpedKey, RdbFileWriter, type RdbRecord, shown } from '../../rdb/rdb-file.ts'
-import { RDB } from '../../rdb/rdb-types.ts'
-import { entryOfPayload } from '../../rdb/value-digest.ts'
-import { writeValue } from '../../rdb/write-value.ts'
-import { ByteWriter } from '../../store/byte-writer.ts'
+import { type DumpedKey, type FileKey, type RdbRecord, shown } from '../../rdb/rdb-file.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
-import { ABSENT, dumpKeys, pagesOf, sizesOfMesh, sum } from './key-pages.ts'
 import type { Progress } from './progress.ts'
 import { Input, keysOf } from './rdb-input.ts'
-import { eachAtOnce, type Server, TransferError } from './server.ts'
-import { IN_HIGH_DATABASE, type Skipped, Target } from './target.ts'
+import { eachAtOnce, TransferError } from './server.ts'
+import { IN_HIGH_DATABASE, type Skipped, type Target } from './target.ts'
 
-/** What not every server reads, by the RDB type. */
-const NEWER_TYPES: Readonly<Record<number, (count: number) => string>> = {
-  [RDB.streamWithCounters]: (count) =>
-    `${counted(count, 'stream')} with groups or deleted entries: Redis 7 or Valkey.`,
-  [RDB.expiringHash]: (count) =>
-    `${counted(count, 'hash', 'hashes')} with fields that expire: Redis 7.4. For Valkey 9, export with --valkey.`,
-  [RDB.module]: (count) => `${counted(count, 'JSON document')}: a server with the JSON module.`,
-}
-
-async function* keysOfFile(
+export async function* keysOfFile(
   path: string,
   onOther?: (record: RdbRecord) => Promise<unknown> | undefined,
   checksValues = false,
-): AsyncIterable<DumpedKey[]> {
+): AsyncIterable<FileKey[]> {
   const file = await openFile(path, 'r')
   try {
     if (!(await file.stat()).isFile())
@@ -43,7 +27,7 @@ async function* keysOfFile(
   }
 }
 
-function openFile(path: string, flags: 'r' | 'wx'): Promise<FileHandle> {
+export function openFile(path: string, flags: 'r' | 'wx'): Promise<FileHandle> {
   return open(path, flags, 0o600).catch(({ code }: NodeJS.ErrnoException) => {
     throw new TransferError(`cannot ${flags === 'r' ? 'read' : 'create'} ${path} (${code})`)
   })
@@ -100,60 +84,4 @@ async function compare(
   )
   if (differingCount === 0) return undefined
   return `${counted(differingCount, 'key')}, such as ${example}, ${differingCount === 1 ? 'differs' : 'differ'}`
-}
-
-/** The file gets its name when it is complete, so a failure never destroys an earlier export. */
-export async function exportFile(
-  path: string,
-  mesh: Server,
-  isForValkey: boolean,
-  progress: Progress,
-): Promise<string> {
-  const sizes = await sizesOfMesh(mesh)
-  // In a container each export has the same pid, so that would meet the file of a killed one.
-  const partPath = `${path}.${randomUUID()}.part`
-  const file = await openFile(partPath, 'wx')
-  const writer = new RdbFileWriter(isForValkey)
-  const typeCounts = new Map<number, number>()
-  const count = (): number => sum(typeCounts.values())
-  let written: Promise<void> = Promise.resolve()
-  const append = (bytes: Buffer): Promise<void> => (written = written.then(() => file.writeFile(bytes)))
-  const copy = async (): Promise<void> => {
-    writer.addLibraries((await mesh.call('FUNCTION', 'DUMP')) as Buffer)
-    await eachAtOnce(pagesOf(mesh, sizes.keys(), true), async (page) => {
-      for (const dumped of await dumpKeys(mesh, page)) {
-        if (dumped.payload === ABSENT) continue
-        const key = isForValkey && dumped.payload[0] === RDB.expiringHash ? forValkey(dumped) : dumped
-        typeCounts.set(key.payload[0]!, (typeCounts.get(key.payload[0]!) ?? 0) + 1)
-        writer.add(key)
-      }
-      await append(writer.take())
-    })
-    await append(writer.take(true))
-    await file.sync()
-  }
-  try {
-    await progress.step('Copied', sum(sizes.values()), count, copy)
-    await rename(partPath, path)
-  } finally {
-    await file.close()
-    await rm(partPath, { force: true })
-  }
-  const moreCount = sum((await sizesOfMesh(mesh)).values()) - count()
-  const difference = await compare(path, count(), new Target(mesh), progress)
-  const change = difference ?? (moreCount > 0 ? `the mesh has ${counted(moreCount, 'key')} more` : undefined)
-  const needs = Object.entries(NEWER_TYPES).filter(([type]) => typeCounts.has(Number(type)))
-  return [
-    change === undefined
-      ? `${path} has the keys of the mesh.`
-      : `${path} is written, but it is no moment in time: ${change} by now. For an exact copy, stop the writers first.`,
-    ...needs.map(([type, text]) => `To load it takes, for ${text(typeCounts.get(Number(type))!)}`),
-  ].join('\n')
-}
-
-function forValkey(key: DumpedKey): DumpedKey {
-  const out = new ByteWriter()
-  writeValue(entryOfPayload(key.payload) as ByteWriter, out, true)
-  writeFooter(out, VALKEY_VERSION)
-  return { ...key, payload: out.copy() }
 }

@@ -1,6 +1,6 @@
 /**
- * Node transfers [Adapter]: MIGRATE, and the snapshot for `redis-cli --rdb`. Both are clients of their own node, so they find each
- * key at its primary, and no other client waits for them.
+ * Node transfers [Adapter]: MIGRATE, and the connection of SYNC (node/snapshot-export.ts). MIGRATE is a client of its own node, so it
+ * finds each key at its primary, and no other client waits for it.
  *
  * MIGRATE of Redis stops the whole server, so no write falls between the copy and the removal. Here WATCH does that: a key that has
  * changed is not removed, but copied again.
@@ -10,23 +10,20 @@ import { Duplex } from 'node:stream'
 import { Client, connect, type Reply, ReplyError } from '../../../resp/index.ts'
 import { OwnClient } from '../../http/own-client.ts'
 import type { Node } from '../../node/node.ts'
-import { RdbFileWriter } from '../../rdb/rdb-file.ts'
+import { QUEUED_BYTES_MAX, SnapshotExport } from '../../node/snapshot-export.ts'
+import { SNAPSHOT_FAILED } from '../../rdb/rdb-file.ts'
 import { OK } from '../../routing/forwarding/merge-replies.ts'
 import { errorReply } from '../../routing/forwarding/refusals.ts'
 import type { TimerGroup } from '../../scheduling/timers.ts'
 import type { KeyTransfers, Migration } from '../../session/key-transfers.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
-import { ABSENT, dumpKeys, type Page, pagesOf, sizesOfMesh } from './key-pages.ts'
-import { openSocket, type Request, Server } from './server.ts'
+import { openSocket, type Request } from './server.ts'
 
 const COPIES_MAX = 16
 const IO_ERROR = 'IOERR error or timeout writing to target instance'
 const TOO_BUSY = `ERR a key has changed during ${COPIES_MAX} copies, so it stays here, and the target has an older value: stop its writers`
 const NO_KEY = Buffer.from('+NOKEY\r\n')
-/** A snapshot holds about so much of the data at a time, or one value. */
-const SNAPSHOT_BYTES = 4 * 2 ** 20
-const DRAIN_LOOK_MS = 5
 
 export class NodeTransfers implements KeyTransfers {
   readonly #node: Node
@@ -56,27 +53,29 @@ export class NodeTransfers implements KeyTransfers {
     const { connection } = session
     const { clients, log } = this.#node.state
     const mark = randomBytes(20).toString('hex')
-    const send = async (bytes: Buffer): Promise<void> => {
-      if (clients.get(session.id) !== session) throw new Error('the client has closed the connection')
-      connection.sendShared(bytes)
-      while (connection.queuedBytes > SNAPSHOT_BYTES && clients.get(session.id) === session)
-        await new Promise<void>((resolve) => this.#timers.after(DRAIN_LOOK_MS, resolve))
+    let hasBegun = false
+    const isConnected = (): boolean => clients.get(session.id) === session
+    const send = (bytes: Buffer): void => void (isConnected() && connection.sendShared(bytes))
+    const write = (bytes: Buffer): void => {
+      if (!hasBegun) send(Buffer.from(`$EOF:${mark}\r\n`))
+      hasBegun = true
+      send(bytes)
+    }
+    const end = (error?: string): void => {
+      if (error !== undefined) {
+        const fields = { address: connection.remoteAddress, reason: error }
+        log.warning('a snapshot for a client was not completed', fields)
+        // A client that has stalled would never read the error.
+        if (connection.queuedBytes > QUEUED_BYTES_MAX) return connection.destroy('error')
+      }
+      // In the middle of the file, the error takes the place of the mark. `hypercache export` shows it.
+      send(Buffer.from(error === undefined ? mark : `-${SNAPSHOT_FAILED}${error}\r\n`))
+      if (isConnected()) connection.closeAfterFlush()
     }
     session.isBlocked = true
     connection.block()
-    const work = async (own: Client): Promise<void> => {
-      await send(Buffer.from(`$EOF:${mark}\r\n`))
-      await writeSnapshot(new Server('this node', async () => own), send)
-      await send(Buffer.from(mark))
-      connection.closeAfterFlush()
-    }
-    this.#run(session, work, ({ message }) => {
-      log.warning('a snapshot for a client was not completed', {
-        address: connection.remoteAddress,
-        reason: message,
-      })
-      connection.destroy('error')
-    })
+    const client = { isConnected, queuedBytes: () => connection.queuedBytes, write, end }
+    new SnapshotExport(this.#node.snapshotSource, client, this.#timers).start()
   }
 
   close(): void {
@@ -180,33 +179,4 @@ async function moveKey(
 function withoutErrors(replies: Reply[]): Reply[] {
   for (const reply of replies) if (reply instanceof ReplyError) throw reply
   return replies
-}
-
-async function writeSnapshot(mesh: Server, send: (bytes: Buffer) => Promise<void>): Promise<void> {
-  const file = new RdbFileWriter(false)
-  await mesh.call('CLIENT', 'NO-TOUCH', 'ON')
-  file.addLibraries((await mesh.call('FUNCTION', 'DUMP')) as Buffer)
-  for await (const page of pagesOf(mesh, (await sizesOfMesh(mesh)).keys(), true)) {
-    for (const part of await partsOf(mesh, page)) {
-      for (const key of await dumpKeys(mesh, part)) if (key.payload !== ABSENT) file.add(key)
-      await send(file.take())
-    }
-  }
-  await send(file.take(true))
-}
-
-/** A page of large values would not fit into the memory of the node. */
-async function partsOf(mesh: Server, { database, names }: Page): Promise<Page[]> {
-  const sizes = await mesh.send([['SELECT', database], ...names.map((name) => ['MEMORY', 'USAGE', name])])
-  const parts: Buffer[][] = []
-  let byteCount = SNAPSHOT_BYTES
-  for (const [at, name] of names.entries()) {
-    if (byteCount >= SNAPSHOT_BYTES) {
-      parts.push([])
-      byteCount = 0
-    }
-    parts.at(-1)!.push(name)
-    byteCount += Number(mesh.expect(sizes[at + 1]!, 'MEMORY USAGE'))
-  }
-  return parts.map((part) => ({ database, names: part }))
 }

@@ -1,7 +1,7 @@
 /** RDB input [Adapter]: the bytes of a file or of a replication stream as they come, and the records of an RDB file among them. */
 import { withView } from '../../../resp/index.ts'
 import { RdbError, RdbReader } from '../../rdb/rdb-bytes.ts'
-import { type DumpedKey, RdbFileReader, type RdbRecord } from '../../rdb/rdb-file.ts'
+import { type FileKey, RdbFileReader, type RdbRecord } from '../../rdb/rdb-file.ts'
 import { VALUE_BYTES_MAX } from '../../rdb/value-digest.ts'
 import { TransferError } from './server.ts'
 
@@ -66,9 +66,9 @@ export async function* keysOf(
   input: Input,
   onOther: (record: RdbRecord) => Promise<unknown> | undefined = () => undefined,
   checksValues = false,
-): AsyncIterable<DumpedKey[]> {
+): AsyncIterable<FileKey[]> {
   const file = new RdbFileReader(checksValues)
-  let page: DumpedKey[] = []
+  let page: FileKey[] = []
   for (;;) {
     const reader = new RdbReader(input.bytes, input.position, input.end, VALUE_BYTES_MAX)
     const record = file.next(reader)

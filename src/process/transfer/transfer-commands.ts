@@ -1,6 +1,6 @@
 /**
- * Transfer commands [Adapter]: `hypercache import` and `hypercache export`. They are programs beside the mesh, and write and read
- * it as any client does. So no node has to own all slots, any node may die meanwhile, and the keys get their copies as all keys do.
+ * Transfer commands [Adapter]: `hypercache import` and `hypercache export`. They are clients of the mesh. An import writes as any
+ * client does, so no node has to own all slots, any node may die meanwhile, and the keys get their copies as all keys do.
  */
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -9,7 +9,8 @@ import { transferHelp } from '../command-table.ts'
 import { type Invocation, localHostOf, readInvocation, type Terminal } from '../operator/invocation.ts'
 import { EXIT, Failure } from '../operator/node-api.ts'
 import { printable } from '../operator/views.ts'
-import { checkFile, exportFile, importFile } from './files.ts'
+import { exportFile } from './export-file.ts'
+import { checkFile, importFile } from './files.ts'
 import { BeginAgain, RefusesReplicas } from './follower.ts'
 import { millisecondsOf, sizesOfMesh, sum } from './key-pages.ts'
 import { LiveImport, type LiveOptions } from './live-import.ts'
@@ -91,16 +92,12 @@ function interruption(): { readonly signalled: Promise<never>; end(): void } {
 }
 
 async function runExport(invocation: Invocation, progress: Progress): Promise<string> {
-  const mesh = Server.ofMesh(addressOfMesh(invocation))
   const { end, signalled } = interruption()
+  const stopping = new AbortController()
   // The export then fails, and removes its file.
-  signalled.catch(() => mesh.close())
-  try {
-    return await exportFile(invocation.operand, mesh, invocation.flags.has('valkey'), progress)
-  } finally {
-    end()
-    mesh.close()
-  }
+  signalled.catch((error) => stopping.abort(error))
+  const options = { isForValkey: invocation.flags.has('valkey'), signal: stopping.signal }
+  return exportFile(invocation.operand, addressOfMesh(invocation), options, progress).finally(end)
 }
 
 async function runImport(invocation: Invocation, progress: Progress): Promise<string> {

@@ -2,6 +2,7 @@
 cd /backup
 # A job that was killed has left these.
 rm -f $name.*.part
+# A point-in-time snapshot. If it fails, the script ends here: the older files stay, and Kubernetes repeats the job.
 hypercache export $name.$(date -u +%Y%m%dT%H%M%SZ).rdb --host $name
 ls $name.*Z.rdb | head -n -{{ .Values.backup.keep }} | xargs rm -fv
 {{- end }}

@@ -1,0 +1,57 @@
+/*
+ * node --import tsx test/bench/export-pause.ts [KEYS]: after `npm run build`, exports a million mixed keys from a default mesh of
+ * three, through the primary and through a replica, while clients overwrite random keys. It prints the latency of these writes, and
+ * exits with 1 if one of them took 200 ms or more during an export. The line without an export shows the noise of the machine.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { MEMORY_ENVIRONMENT } from '../../src/process/memory-environment.ts'
+import { MeshProcesses } from '../support/mesh-processes.ts'
+import { Prng } from '../support/prng.ts'
+import { addMixedKeys, clientOf, launch, outputOf, scratchFile, sendAll } from '../transfer/servers.ts'
+
+const PAUSE_MS_MAX = 200
+const WRITER_COUNT = 4
+const WRITES_PER_PIPELINE = 10
+const keyCount = Number(process.argv[2] ?? 1_000_000)
+
+process.env.HYPERCACHE_NODE = 'dist'
+const cleanups: (() => unknown)[] = []
+const cleanup = { after: (run: () => unknown) => void cleanups.push(run) }
+const mesh = await MeshProcesses.start(3, ['--placement', 'auto'], [], MEMORY_ENVIRONMENT)
+const [primary, replica] = await mesh.byRank()
+const random = new Prng(1)
+
+/** Writes while `work` runs. Returns the longest wait for a pipeline, in milliseconds. */
+async function measure(title: string, work: () => Promise<unknown>): Promise<number> {
+  const waitsMs: number[] = []
+  let isOver = false
+  const write = async (): Promise<void> => {
+    const client = await clientOf(cleanup, primary!)
+    const set = (): string[] => ['SET', `key:${random.below(keyCount)}`, 'x'.repeat(100)]
+    while (!isOver) {
+      const startMs = performance.now()
+      await sendAll(client, Array.from({ length: WRITES_PER_PIPELINE }, set))
+      waitsMs.push(performance.now() - startMs)
+    }
+  }
+  const writers = Array.from({ length: WRITER_COUNT }, write)
+  await work().finally(() => (isOver = true))
+  await Promise.all(writers)
+  waitsMs.sort((a, b) => a - b)
+  const at = (share: number): string => `${waitsMs[Math.floor(share * (waitsMs.length - 1))]!.toFixed(1)} ms`
+  const writes = `${WRITES_PER_PIPELINE * waitsMs.length} writes`
+  console.log(`${title}: ${writes}, median ${at(0.5)}, p99 ${at(0.99)}, longest ${at(1)}`)
+  return waitsMs.at(-1)!
+}
+
+try {
+  await addMixedKeys(await clientOf(cleanup, primary!), keyCount)
+  await measure('no export', () => sleep(5000))
+  for (const [role, node] of Object.entries({ primary: primary!, replica: replica! })) {
+    const run = async (): Promise<void> =>
+      console.log(await outputOf(launch('export', node, scratchFile(cleanup))))
+    if ((await measure(`export at the ${role}`, run)) >= PAUSE_MS_MAX) process.exitCode = 1
+  }
+} finally {
+  await Promise.all([...cleanups.map((run) => run()), mesh.kill()])
+}
