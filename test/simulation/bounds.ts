@@ -92,33 +92,43 @@ function missing(
   return undefined
 }
 
-/** No value is read after a removal that began after the value was written. Values are written once. */
+/**
+ * By value: when its last SET ended. Values are unique, but a client may resend a SET. A SET with an unknown outcome
+ * ends at its fence, as far as later writes are concerned, and without a fence it never ends.
+ */
+function writeEndsOf(history: readonly Operation[]): Map<string, number> {
+  const endsMs = new Map<string, number>()
+  for (const { fencedMs, outcome, returnedMs, words } of history) {
+    if (words[0] !== 'SET' || outcome === 'failed') continue
+    endsMs.set(words[2]!, Math.max(endsMs.get(words[2]!) ?? 0, fencedMs ?? returnedMs))
+  }
+  return endsMs
+}
+
+/** No value is read after a removal that began after the value was written. */
 export function nothingComesBack(history: readonly Operation[]): Violation {
   const removals = history.filter(({ outcome, words }) => words[0] === 'DEL' && outcome === 'done')
+  const endsMs = writeEndsOf(history)
   for (const read of history) {
     if (read.outcome !== 'done' || !read.isOrdered || read.words[0] !== 'GET') continue
     const value = read.reply!.value as string
-    const write = history.find(({ words }) => words[0] === 'SET' && words[2] === value)
-    if (write === undefined || write.outcome !== 'done') continue
-    const removal = removals.find(
-      ({ invokedMs, returnedMs }) => invokedMs > write.returnedMs && returnedMs < read.invokedMs,
-    )
+    const endMs = endsMs.get(value) ?? Number.POSITIVE_INFINITY
+    const removal = removals.find(({ invokedMs, returnedMs }) => invokedMs > endMs && returnedMs < read.invokedMs)
     if (removal !== undefined) return `${value} is back though removed by ${removal.returnedMs.toFixed(1)}`
   }
   return undefined
 }
 
 /**
- * No read misses an earlier write, or a value that an earlier read returned. Values are written once and not removed.
+ * No read misses an earlier write, or a value that an earlier read returned. Values are unique and not removed.
  */
 export function readsAreCurrent(history: readonly Operation[]): Violation {
   const writes = history.filter(({ outcome, words }) => words[0] === 'SET' && outcome === 'done')
-  const endsMs = new Map(writes.map(({ returnedMs, words }) => [words[2]!, returnedMs]))
+  const endsMs = writeEndsOf(history)
   for (const read of history) {
     if (read.outcome !== 'done' || !read.isOrdered || read.words[0] !== 'GET') continue
     const { type, value } = read.reply!
     const isNothing = type === 'nil' || type === 'null'
-    // A value whose write has an unknown outcome may have been written just now.
     const endMs = isNothing
       ? Number.NEGATIVE_INFINITY
       : (endsMs.get(value as string) ?? Number.POSITIVE_INFINITY)

@@ -20,6 +20,11 @@ export interface ClientOptions {
   readonly isReadonly?: boolean
   /** The client connects anew after each reply, as PHP does. So it also finds a node that has just restarted. */
   readonly reconnects?: boolean
+  /**
+   * The client sends its unanswered requests again on its next connection, each as a new operation. `ioredis` does so
+   * whenever a connection ends, and has no timeout. `redis-py` also gives up a connection after a short timeout.
+   */
+  readonly resendsLike?: 'ioredis' | 'redis-py' | undefined
   readonly thinkMsMin: number
   readonly thinkMsMax: number
   /** The number of requests sent at once; by default mostly one, and sometimes a few. */
@@ -41,6 +46,8 @@ const READS: ReadonlySet<string> = new Set([
   'EXEC',
 ])
 const PATIENCE_MS = 8000
+/** ioredis waits until TCP keepalive ends the connection. */
+const TIMEOUTS_MS = { ioredis: 30_000, 'redis-py': 3000 }
 const CONNECT_MS = 1500
 const RECONNECT_MS = 60
 const PIPELINE_SHARE = 0.15
@@ -69,6 +76,7 @@ export class DataClient {
   #address = ''
   #isGreeted = false
   #waiting: Operation[] = []
+  #toResend: (readonly string[])[] = []
   /** For each outstanding reply: is it the last one of its request? */
   #areLast: boolean[] = []
   #serial = 0
@@ -113,8 +121,11 @@ export class DataClient {
         if (isCurrent()) this.#onBytes(Buffer.from(chunk))
       },
       onDrain() {},
-      onClosed: () => {
-        if (isCurrent()) this.#giveUp()
+      onClosed: (end) => {
+        if (!isCurrent()) return
+        // The connections of a process that has died are reset.
+        if (end === 'closed') for (const operation of this.#waiting) operation.fencedMs = this.#world.nowMs
+        this.#giveUp()
       },
     })
     this.#after(CONNECT_MS, () => {
@@ -138,6 +149,7 @@ export class DataClient {
     this.#serial++
     this.#wire?.close()
     this.#wire = undefined
+    if (this.#options.resendsLike !== undefined) this.#toResend.push(...this.#waiting.map(({ words }) => words))
     this.#waiting = []
     this.#after(RECONNECT_MS, () => this.#connect())
   }
@@ -179,16 +191,21 @@ export class DataClient {
   #request(): void {
     // Requests of a connection that has ended are sent on the next one, once its consistency levels are set.
     if (this.isStopped || !this.#isGreeted || this.#wire === undefined || this.#waiting.length > 0) return
-    const { rng } = this.#life
-    const count = this.#options.pipeline ?? (rng.chance(PIPELINE_SHARE) ? 1 + rng.below(PIPELINE_MAX) : 1)
-    const requests: Buffer[] = []
-    for (let i = 0; i < count; i++) requests.push(this.#begin(this.#options.next(() => rng.random())))
+    const { resendsLike } = this.#options
+    const batch = this.#toResend.length > 0 ? this.#toResend.splice(0) : this.#nextRequests()
+    const requests = batch.map((words) => this.#begin(words))
     const serial = this.#serial
     const last = this.#waiting.at(-1)!
     this.#wire.write(Buffer.concat(requests))
-    this.#after(PATIENCE_MS, () => {
+    this.#after(resendsLike === undefined ? PATIENCE_MS : TIMEOUTS_MS[resendsLike], () => {
       if (serial === this.#serial && this.#waiting.includes(last)) this.#giveUp()
     })
+  }
+
+  #nextRequests(): (readonly string[])[] {
+    const { rng } = this.#life
+    const count = this.#options.pipeline ?? (rng.chance(PIPELINE_SHARE) ? 1 + rng.below(PIPELINE_MAX) : 1)
+    return Array.from({ length: count }, () => this.#options.next(() => rng.random()))
   }
 
   #begin(words: readonly string[]): Buffer {

@@ -2,7 +2,9 @@
  * History: the requests and replies of simulated clients, on which all checks are based.
  *
  * An operation is an interval: it takes effect between its beginning and its end. If its outcome is unknown (no
- * reply, or -TIMEOUT), it takes effect at any time after its beginning, or never.
+ * reply, or -TIMEOUT), it takes effect at any time after its beginning, or never. One rule limits that: once a running
+ * node has reported the unknown outcome, the write is fenced. It cannot take effect after a write to the same key that
+ * began after the report and was acknowledged.
  */
 import { type Reply, show } from '../support/reply.ts'
 
@@ -19,6 +21,8 @@ export interface Operation {
   readonly invokedMs: number
   /** Infinity while the outcome is unknown. */
   returnedMs: number
+  /** When a running node reported the unknown outcome. Not set if the client gave up first, or if its node died. */
+  fencedMs?: number
   outcome: Outcome
   reply: Reply | undefined
   /** The node that received the request. */
@@ -48,6 +52,7 @@ export function conclude(operation: Operation, reply: Reply, nowMs: number): voi
   if (word === 'TIMEOUT') {
     operation.outcome = 'open'
     operation.returnedMs = Number.POSITIVE_INFINITY
+    operation.fencedMs = nowMs
   } else if (REFUSALS.includes(word!) || (!operation.isWrite && OTHER_SLOT.test(reply.value as string)))
     operation.outcome = 'failed'
   else throw new Error(`${operation.words.join(' ')} was answered with ${reply.value as string}`)
@@ -69,5 +74,6 @@ export function lineOf(operation: Operation): string {
   const end = Number.isFinite(returnedMs) ? returnedMs.toFixed(1) : 'open'
   const level = operation.isOrdered ? '' : ' (one)'
   const answer = outcome === 'open' && reply === undefined ? 'no reply' : show(reply, 120)
-  return `${invokedMs.toFixed(1).padStart(9)} ..${end.padStart(9)} ${client} @${node} ${words.join(' ')}${level} -> ${answer}`
+  const fence = operation.fencedMs === undefined ? '' : ` (fenced at ${operation.fencedMs.toFixed(1)})`
+  return `${invokedMs.toFixed(1).padStart(9)} ..${end.padStart(9)} ${client} @${node} ${words.join(' ')}${level} -> ${answer}${fence}`
 }

@@ -4,7 +4,8 @@
  * This is the search of Wing and Gong with the memory of Lowe. Choose an operation that may be next (no remaining
  * operation ended before it began), apply it to the model, and continue. A state that was already tried after the
  * same operations is skipped. Operations with an unknown outcome may be placed anywhere after their beginning, or
- * omitted; of equal ones the earliest goes first, which loses no solution.
+ * omitted. A fenced one (history.ts) may not be placed after an acknowledged write that began after its fence. Of equal
+ * ones, the one that is fenced first goes first, which loses no solution.
  */
 import type { Operation } from './history.ts'
 
@@ -116,23 +117,40 @@ class Search {
       this.#fewestLeft = this.#closedLeft
       this.#stuckAt = first
     }
+    const lastWriteMs = this.#lastWriteMs()
     const closed: number[] = []
-    const open: number[] = []
-    const kinds = new Set<string>()
+    const open = new Map<string, number>()
+    let firstFenceMs = Number.POSITIVE_INFINITY
     for (const [at, { invokedMs, outcome }] of this.#all.entries()) {
       if (invokedMs > firstEndMs) break
       if (this.#isDone[at] === 1) continue
       if (outcome === 'done') closed.push(at)
-      else if (!kinds.has(this.#kinds[at]!)) {
-        kinds.add(this.#kinds[at]!)
-        open.push(at)
+      else if (this.#fencedMs(at) >= lastWriteMs) {
+        const equal = open.get(this.#kinds[at]!)
+        if (equal === undefined || this.#fencedMs(at) < this.#fencedMs(equal)) open.set(this.#kinds[at]!, at)
+        firstFenceMs = Math.min(firstFenceMs, this.#fencedMs(at))
       }
     }
     closed.sort((a, b) => this.#all[a]!.returnedMs - this.#all[b]!.returnedMs)
     // An operation that is possible now and changes nothing can be placed here: every order with it at a later place
-    // stays valid.
-    const idle = closed.find((at) => this.#model.step(state, this.#all[at]!) === state)
-    const choices = idle === undefined ? [...closed, ...open] : [idle]
+    // stays valid. The exception is a write that would exclude a fenced operation.
+    const idle = closed.find((at) => {
+      const operation = this.#all[at]!
+      const excludesAnother = operation.isWrite && operation.invokedMs > firstFenceMs
+      return !excludesAnother && this.#model.step(state, operation) === state
+    })
+    const choices = idle === undefined ? [...closed, ...open.values()] : [idle]
     return { choices, state, next: 0, taken }
+  }
+
+  #fencedMs(at: number): number {
+    return this.#all[at]!.fencedMs ?? Number.POSITIVE_INFINITY
+  }
+
+  /** When the latest acknowledged write began that is already placed. */
+  #lastWriteMs(): number {
+    const isPlacedWrite = ({ isWrite, outcome }: Operation, at: number): boolean =>
+      isWrite && outcome === 'done' && this.#isDone[at] === 1
+    return this.#all.findLast(isPlacedWrite)?.invokedMs ?? Number.NEGATIVE_INFINITY
   }
 }

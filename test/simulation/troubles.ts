@@ -47,6 +47,8 @@ export type TroubleKind =
   | 'busy'
   /** Links stall again and again, as TCP does when packets are lost (MESH CHAOS DROP). */
   | 'frames'
+  /** Links between running nodes are reset, and often only one end notices. */
+  | 'reset'
   | 'clock'
   | 'slow'
   | 'join'
@@ -56,7 +58,7 @@ export type TroubleKind =
 
 export const TROUBLES: readonly TroubleKind[] = [
   ...(['loss', 'delay', 'split', 'alone', 'one-way', 'bridge', 'flapping'] as const),
-  ...(['kill', 'power', 'freeze', 'clock', 'slow', 'kill', 'freeze'] as const),
+  ...(['kill', 'power', 'freeze', 'clock', 'slow', 'kill', 'freeze', 'reset'] as const),
 ]
 
 /** Slots change their owners during another fault. */
@@ -139,6 +141,7 @@ export class Troubles {
     else if (kind === 'slow') this.#slow(number)
     else if (kind === 'loss' || kind === 'delay') this.#spoilLinks(kind)
     else if (kind === 'frames') this.#loseFrames()
+    else if (kind === 'reset') this.#resetLinks(number)
     else if (kind === 'one-way') this.#cutOneWay(number)
     else if (kind === 'bridge') this.#bridge(number)
     else if (kind === 'flapping') this.#flap(number)
@@ -279,6 +282,14 @@ export class Troubles {
       this.#note('links lose no more packets')
       for (const { chaos } of this.#mesh.up) chaos.heal()
     })
+  }
+
+  #resetLinks(number: number): void {
+    const { addresses, wires } = this.#mesh
+    const isMutual = this.#world.rng.chance(0.5)
+    const others = this.#someNumbers().filter((other) => other !== number)
+    this.#note(`reset ${nameOf(number)} ${isMutual ? '<->' : '->'} ${others.map(nameOf).join(' ')}`)
+    for (const other of others) wires.resetConnections(addresses[number]!, addresses[other]!, isMutual)
   }
 
   #cutOneWay(number: number): void {

@@ -13,7 +13,7 @@ export type Request = readonly string[]
 
 export interface Workload {
   readonly directives: Readonly<Record<string, string>>
-  readonly clients: readonly (Pick<ClientOptions, 'readLevel' | 'isReadonly' | 'reconnects' | 'next'> & {
+  readonly clients: readonly (Pick<ClientOptions, 'readLevel' | 'isReadonly' | 'reconnects' | 'resendsLike' | 'next'> & {
     thinkMsMax?: number
   })[]
   /** Sent once, before the troubles begin. */
@@ -30,12 +30,18 @@ export interface Workload {
 
 const KEYS = ['r1', 'r2', 'd1', 'm1', 'c1', 'c2', 's1', 's2', 'l1']
 const MEMBERS = 8
-const READ_LEVELS = ['quorum', 'quorum', 'quorum', 'quorum', 'one'] as const
+const CLIENTS = [
+  { readLevel: 'quorum' },
+  { readLevel: 'quorum' },
+  { readLevel: 'quorum', resendsLike: 'ioredis' },
+  { readLevel: 'quorum', resendsLike: 'redis-py' },
+  { readLevel: 'one' },
+] as const
 
 export class SingleKeys implements Workload {
   readonly directives = {}
-  readonly clients = READ_LEVELS.map((readLevel) => ({
-    readLevel,
+  readonly clients = CLIENTS.map((habits) => ({
+    ...habits,
     next: (draw: () => number) => this.#request(draw),
   }))
   readonly firstRequests = []

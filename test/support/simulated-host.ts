@@ -79,6 +79,8 @@ export class SimulatedLife {
   handlers: SimulatedHandlers | undefined = undefined
   isEnded = false
   isPaused = false
+  /** How long the monotonic clock has stood still, as it may in a suspended virtual machine. */
+  suspendedMs = 0
   /** When the last bytes in flight to another process will arrive: streams keep their order. */
   readonly streamTails = new Map<SimulatedLife, number>()
   private heldTimers: Happening[] = []

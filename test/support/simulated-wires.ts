@@ -33,6 +33,7 @@ export class SimulatedWires {
   readonly #listeners = new Map<string, Listener>()
   readonly #ends = new Map<SimulatedLife, Set<WireEnding>>()
   readonly #dark = new Set<SimulatedHost>()
+  readonly #rejected = new Set<string>()
 
   constructor(stage: WireStage) {
     this.stage = stage
@@ -80,6 +81,32 @@ export class SimulatedWires {
       end.isSilent = true
       end.other.isSilent = true
     }
+  }
+
+  /** A firewall resets the connections between two hosts. The second host is told only if `isMutual`. */
+  resetConnections(from: Address, to: Address, isMutual: boolean): void {
+    const life = this.stage.hostAt(from)?.life
+    for (const end of (life && this.#ends.get(life)) ?? []) {
+      const { other } = end
+      if (end.isPrivate || other?.life.host.address !== to) continue
+      // What the first host has sent is still delivered, unless the second one drops the connection too.
+      other.isSilent = true
+      for (const told of isMutual ? [end, other] : [end])
+        setTimer(this.stage, told.life, 0, () => told.end('reset'))
+    }
+  }
+
+  /** While a firewall rejects TCP between two hosts, their dials are refused. Datagrams still pass. */
+  setRejecting(one: Address, other: Address, isRejecting: boolean): void {
+    for (const pair of [`${one} ${other}`, `${other} ${one}`]) {
+      if (isRejecting) this.#rejected.add(pair)
+      else this.#rejected.delete(pair)
+    }
+    if (isRejecting) this.resetConnections(one, other, true)
+  }
+
+  isRejecting(from: Address, to: Address): boolean {
+    return this.#rejected.has(`${from} ${to}`)
   }
 
   onPowerBack(host: SimulatedHost): void {
@@ -299,7 +326,7 @@ class Dial extends Parcel {
     if (!canAnswer) return false
     const listener = this.#wires.listenerAt(this.#to, this.#portName)
     const backMs = stage.network.latencyMs(stage.network.habitsOf(this.#to, from.life.host))
-    if (listener === undefined) {
+    if (listener === undefined || this.#wires.isRejecting(from.life.host.address, this.#to.address)) {
       setTimer(stage, from.life, backMs, () => from.end('refused'))
       return true
     }

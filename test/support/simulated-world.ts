@@ -100,7 +100,7 @@ export class SimulatedWorld implements Stage {
     const life = this.lifeOf(host)
     const rate = 1 + (life.monotonicZeroMs % 2 === 0 ? 1 : -1) * this.clockRateSpread
     return {
-      monotonicMs: () => this.nowMs * rate + life.monotonicZeroMs,
+      monotonicMs: () => (this.nowMs - life.suspendedMs) * rate + life.monotonicZeroMs,
       wallMs: () => Math.floor(this.wallStartMs + this.nowMs + host.skewMs(this.nowMs)),
       after: (delayMs, run) => setTimer(this, life, delayMs / rate, run),
       random: () => life.rng.random(),
