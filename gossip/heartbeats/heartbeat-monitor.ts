@@ -139,6 +139,14 @@ export class HeartbeatMonitor {
     return this.entries.get(id)
   }
 
+  /** The longest time between two heartbeats of a healthy peer. With sampling it sends one at a random time within each round. */
+  periodOf(id: string): number | undefined {
+    const entry = this.entries.get(id)
+    if (entry === undefined) return undefined
+    const rounds = beatsInRound(this.entries.size, this.current.sampleCount)
+    return this.intervalFor(entry) * (rounds === 1 ? 1 : 2 * rounds)
+  }
+
   peers(): IterableIterator<MonitorPeer> {
     return this.entries.values()
   }
@@ -228,7 +236,7 @@ export class HeartbeatMonitor {
     const rounds = beatsInRound(this.entries.size, this.current.sampleCount)
     for (const entry of this.entries.values()) {
       const tolerance = rounds * this.timeoutFactorFor(entry)
-      this.noteMissed(entry, nowMs, rounds)
+      this.noteMissed(entry, nowMs)
       // A callback may revive or remove the peer, so check again at each step; there are only three stages below alive.
       for (let step = 0; step < 3; step++) {
         const ageMs = Math.max(0, nowMs - entry.heardMs) / tolerance
@@ -276,9 +284,8 @@ export class HeartbeatMonitor {
     return isLocal ? 1 : Math.max(1, crossDcPauseMs / suspectMs)
   }
 
-  /** With sampling a peer sends to us once per round, at a random time within it. */
-  private noteMissed(entry: Entry, nowMs: number, rounds: number): void {
-    const dueMs = this.intervalFor(entry) * (rounds === 1 ? 1 : 2 * rounds)
+  private noteMissed(entry: Entry, nowMs: number): void {
+    const dueMs = this.periodOf(entry.id)!
     const missedCount = Math.floor((nowMs - entry.heardMs) / dueMs - 0.5)
     if (missedCount <= entry.missedCount) return
     this.counters.heartbeatsMissed += missedCount - entry.missedCount

@@ -295,6 +295,9 @@ export class Executor {
       if (row.isSelfEffect && call.effects.isOn) this.#recordSelfEffect(call, row, args)
       // Passing a version allocates: commands with one effect skip the call.
       else if (call.effects.count - effectsBefore > 1) call.effects.endCommand(effectsBefore, versionBefore)
+      // A write to several keys may have left some of them unchanged, as DEL does with absent ones.
+      if (row.keys.first !== row.keys.last && this.#node.router?.mayHaveOrphans === true)
+        this.#node.router.onUnchanged(call.session, row, args)
       return
     }
     const { router } = this.#node

@@ -139,6 +139,7 @@ function requestFigures({ eviction, forwards, pool, pubsub, replication, routing
   return [
     ['mesh_requests_forwarded', forwards.counters.forwarded, metrics.requests_forwarded_total, 'forwarded'],
     ['mesh_requests_rerouted', forwards.counters.rerouted, metrics.requests_forwarded_total, 'rerouted'],
+    ['mesh_requests_fenced', forwards.counters.fenced, metrics.requests_forwarded_total, 'fenced'],
     ['mesh_requests_failed', forwards.counters.failed, metrics.requests_forwarded_total, 'failed'],
     ['mesh_lease_reads', routing.router.leaseReads.count, metrics.lease_reads_total],
     ['mesh_leases_held', held.count, metrics.leases, 'held'],

@@ -76,7 +76,7 @@ function linkEvents(mesh: LinkParts): PoolEvents {
       mesh.replication.hints.onPeerUp(peerId)
       mesh.eviction.onLinkUp(peerId)
       mesh.routing.scatterGather.databases.onLinkUp(peerId)
-      mesh.routing.waits.onLinkUp(peerId)
+      mesh.routing.waits.onLinkUp(peerId, link.peer.birth)
     },
     onLinkReplaced: (_peerId, link) => link.peer.isEdge && mesh.edgeLinks.onLinkReplaced(link),
     onLinkDown: (peerId, isLost) => {

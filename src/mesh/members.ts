@@ -362,6 +362,12 @@ export class MeshMembers {
     return [...this.peerStatuses.all()].some(({ id }) => !this.peerStatuses.mayBePrimary(id))
   }
 
+  /** True if a member is out of reach, or if a node was removed without leaving, and so may return with its data. */
+  get isAnyMissing(): boolean {
+    const isUnreachable = [...this.peerStatuses.all()].some(({ id }) => !this.peerStatuses.mayHold(id))
+    return isUnreachable || this.membership.life.agreement.formerMembers.some(({ hasLeft }) => !hasLeft)
+  }
+
   /** When the last heartbeat of the peer arrived. */
   beatMs(id: string): number {
     return this.membership.heartbeats?.peer(id)?.heardMs ?? Number.NEGATIVE_INFINITY

@@ -463,6 +463,7 @@ export class MeshNode implements MeshParts {
       replay: this.node.replay,
       eviction: this.node.eviction,
       isAnyAway: () => this.members.isAnyAway,
+      isAnyMissing: () => this.members.isAnyMissing,
       isMember: (id) => this.members.isMember(id),
       isWritten: () => this.membership.identity.stage === 'written',
       onReady: (peerId) => this.peerStatuses.onReady(peerId) && this.onMembers(false),
@@ -475,6 +476,8 @@ export class MeshNode implements MeshParts {
       onRecovered: (slots) => {
         const { placementSwitch } = this.replication
         this.disk?.onRecovered()
+        this.routing.requests.fencing.onRecovered(slots)
+        this.replication.orphans.onRecovered()
         if (placementSwitch.isSealed) return placementSwitch.onRecovered()
         this.replication.leases.onRecovered()
         this.roles.noteEachRecovered(slots)

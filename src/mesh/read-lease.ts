@@ -18,6 +18,8 @@ export interface LeaseParts {
   readonly clock: Clock
   /** True if a thread told the peers during the pause that this process lives. */
   wasSpokenFor(pauseMs: number): boolean
+  /** The whole process was paused. */
+  onThaw(): void
   /** An edge node has no slots, and handles pauses by itself. */
   readonly edge?: { onTurn(): void } | undefined
 }
@@ -28,10 +30,12 @@ export class ReadLease {
   lookedMs: number
   readonly #parts: LeaseParts
   #pauses = 0
+  #lookedWallMs: number
 
   constructor(parts: LeaseParts) {
     this.#parts = parts
     this.lookedMs = parts.clock.monotonicMs()
+    this.#lookedWallMs = parts.clock.wallMs()
   }
 
   /** Called before each turn and at each tick: detects pauses of this process and checks if enough owners are heard. */
@@ -44,8 +48,15 @@ export class ReadLease {
     if (pauseMs > PAUSE_MS) {
       this.#pauses++
       if (this.#parts.wasSpokenFor(pauseMs)) this.#renew(nowMs)
-      else this.#recover()
+      else {
+        this.#parts.onThaw()
+        this.#recover()
+      }
     }
+    // In a suspended virtual machine the monotonic clock stands still, and only the wall clock shows the pause.
+    const wallMs = this.#parts.clock.wallMs()
+    if (wallMs - this.#lookedWallMs - pauseMs > PAUSE_MS) this.#parts.onThaw()
+    this.#lookedWallMs = wallMs
     roles.look(nowMs)
   }
 

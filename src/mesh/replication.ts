@@ -15,6 +15,7 @@ import { CompleteSlots } from '../replication/ownership/complete-slots.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import { PastOwners } from '../replication/ownership/past-owners.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
+import { OrphanedWrites, type OrphanedWritesParts } from '../replication/reads/orphaned-writes.ts'
 import { ReadIndex } from '../replication/reads/read-index.ts'
 import { ReadRepair } from '../replication/reads/read-repair.ts'
 import { ImportRoom } from '../replication/rebalance/import-room.ts'
@@ -40,8 +41,9 @@ export interface ReplicationParts
   extends MeshContext,
     Pick<EffectFramesParts, 'pool' | 'replay' | 'eviction'>,
     Pick<SwitchParts, 'onEpoch'>,
+    Pick<OrphanedWritesParts, 'isAnyMissing' | 'isWritten'>,
     Pick<GrantedLeasesParts, 'mayBeReplaced'>,
-    Pick<RecoveryParts, 'isMember' | 'isWritten' | 'waitingSlots' | 'onRecovered' | 'onAllComplete'> {
+    Pick<RecoveryParts, 'isMember' | 'waitingSlots' | 'onRecovered' | 'onAllComplete'> {
   /** True if some peer is out of reach or has not caught up. */
   isAnyAway(): boolean
   /** The peer reported that it has caught up. */
@@ -74,6 +76,7 @@ export class MeshReplication {
   readonly placementSwitch: PlacementSwitch
   readonly hints: Hints
   readonly readIndex: ReadIndex
+  readonly orphans: OrphanedWrites
   readonly leases: GrantedLeases
   readonly held: HeldLeases
   readonly readRepair: ReadRepair
@@ -134,8 +137,10 @@ export class MeshReplication {
     this.placementSwitch = new PlacementSwitch({ ...parts, atomic: this.atomic, recovery: this.recovery })
     this.repair = this.#makeRepair(parts)
     this.scrub = new Scrubber(parts)
+    this.orphans = this.#makeOrphans(given)
     this.readIndex = new ReadIndex({
       ...parts,
+      orphans: this.orphans,
       readRepair: this.readRepair,
       resolvePossiblyDeleted: (key, done) => this.repair.zombieCheck.resolve([key], done),
     })
@@ -173,6 +178,14 @@ export class MeshReplication {
       },
       takeOver: (start, end, servers) => this.transfer.takeOver(start, end, servers),
       isYielding: (holder) => this.transfer.isYielding(holder),
+    })
+  }
+
+  #makeOrphans(parts: ReplicationParts): OrphanedWrites {
+    return new OrphanedWrites({
+      ...parts,
+      timeMs: () => parts.clock.wallMs(),
+      isRepairedSince: (slot, ms) => this.repair.repaired.isSince(slot, ms, parts.roles),
     })
   }
 
@@ -285,6 +298,7 @@ export class MeshReplication {
     this.unconfirmed.onTick(this.#parts.clock.pausableMs())
     this.repair.onTick(nowMs)
     this.scrub.onTick(nowMs, share)
+    this.orphans.onTick(nowMs)
     this.atomic.onTick()
     this.held.onTick()
   }

@@ -7,7 +7,7 @@ import { policyRules, shareOf } from '../config/index.ts'
 import { RECOVERING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { BlockingRequests } from '../routing/blocking/blocking-requests.ts'
 import { ForwardProtocol, type ProtocolParts } from '../routing/forwarding/forward-protocol.ts'
-import { expiryOf, Parking } from '../routing/forwarding/parking.ts'
+import { expiryOf, NO_OWNERS, Parking } from '../routing/forwarding/parking.ts'
 import type { RouterSettings } from '../routing/forwarding/router-settings.ts'
 import type { RoutingParts } from '../routing/forwarding/routing-parts.ts'
 import { InternalCommands } from '../routing/internal-commands/internal-commands.ts'
@@ -32,6 +32,9 @@ export interface MeshRoutingParts
   readonly members: MeshMembers
   readonly eviction: FullOwners
 }
+
+/** How long a node reads its sockets after a pause, before it runs the requests that it finds there. */
+const THAW_MS = 50
 
 /** Applies these directives now and after each change. */
 function followConfig({ clients, config }: NodeState, settings: RouterSettings): void {
@@ -65,6 +68,7 @@ export class MeshRouting {
   readonly waits: BlockingRequests
   readonly router: Router
   readonly #roles: SlotRoles
+  #thawCount = 0
 
   constructor(given: MeshRoutingParts) {
     const { clock, edge, executor, handlers, members, node, pool, roles } = given
@@ -104,6 +108,7 @@ export class MeshRouting {
       isEdge: edge !== undefined,
       call: executor.call,
       forwards: this.requests.forwards,
+      fences: this.requests.fencing,
       host: this.requests.host,
       parking: this.parking,
       settings,
@@ -112,12 +117,31 @@ export class MeshRouting {
     }
     this.internal = new InternalCommands(parts)
     this.scatterGather = new ScatterGather(parts, this.internal)
-    this.waits = new BlockingRequests(parts)
-    this.lease = new ReadLease(parts)
+    this.waits = new BlockingRequests(parts, {
+      lastMs: (peerId) => members.beatMs(peerId),
+      intervalMs: (peerId) => members.membership.heartbeats?.periodOf(peerId) ?? 0,
+    })
+    this.lease = new ReadLease({ ...parts, onThaw: () => this.#holdClients(given) })
     const { lease, scatterGather, waits } = this
     this.router = new Router({ ...parts, lease, scatterGather, waits })
     this.#followMemory(node.config.memoryBytes)
     node.config.onChange('maxmemory', () => this.#followMemory(node.config.memoryBytes))
+  }
+
+  /**
+   * A client that has given up during the pause has closed its connection, and may have written its key again elsewhere. The end
+   * of a connection is read only after its requests, so these are parked meanwhile. A session that closes takes its request with it.
+   */
+  #holdClients({ clock, soon }: MeshRoutingParts): void {
+    const thaw = ++this.#thawCount
+    this.router.isThawing = true
+    clock.after(THAW_MS, () =>
+      soon(() => {
+        if (thaw !== this.#thawCount) return
+        this.router.isThawing = false
+        this.release([NO_OWNERS])
+      }),
+    )
   }
 
   #followMemory(bytes: number): void {
@@ -143,6 +167,7 @@ export class MeshRouting {
     this.waits.remote.onTick(nowMs)
     this.requests.backlog.onTick(nowMs)
     this.requests.refused.onTick()
+    this.requests.fencing.onTick(nowMs)
     this.scatterGather.databases.onTick()
   }
 }

@@ -3,9 +3,9 @@
  * node travel in one frame. Each has reserved its reply's place in the client's connection.
  *
  * A node that is not, or no longer, the primary replies so and has run nothing: its requests are routed again, a few times,
- * in order (client-order.ts). If no reply comes, a write may have been run, and its client is told so. A read is routed again, but it may
- * be what has ended its primary. So it goes to one other node at most, only if it is short, and with a mark. That node runs only
- * plain reads (router.ts), and only up to a short reply (reply-limit.ts).
+ * in order (client-order.ts). If no reply comes, a write may have been run. Its client is told so once the write can no longer
+ * start (fencing.ts). A read is routed again, but it may be what has ended its primary. So it goes to one other node at most, only
+ * if it is short, and with a mark. That node runs only plain reads (router.ts), and only up to a short reply (reply-limit.ts).
  *
  * A mesh that is together tells of an open outcome as a Redis does that dies: it closes the connection. Every library is
  * prepared for that, whereas an unknown error ends a worker of Celery. But first it asks whether the write has left any trace
@@ -19,9 +19,12 @@ import type { SessionConnection } from '../session/session.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { errorOf } from '../tracing/spans.ts'
+import { slowestBytesPerMs } from '../transport/frame.ts'
 import { Numbered } from '../transport/numbered.ts'
 import { Correlations, isAfter } from '../transport/pending-requests.ts'
 import { ClientOrder } from './forwarding/client-order.ts'
+import { type Fences, type IssuedPermit, PERMIT_WINDOW_MS } from './forwarding/fencing.ts'
+import { FlowControl } from './forwarding/flow-control.ts'
 import {
   clientOf,
   HAS_VOTE,
@@ -41,10 +44,12 @@ import {
   Frame,
   isFailover,
   newItem,
+  type Tries,
 } from './forwarding/forward-frame.ts'
 import type { InDoubtFrames } from './forwarding/in-doubt-frames.ts'
 import { OK } from './forwarding/merge-replies.ts'
 import {
+  FENCED_REPLY,
   NOT_REPEATED_REPLY,
   OUTCOME_OPEN,
   OVERLOADED_REPLY,
@@ -69,7 +74,8 @@ export interface ForwardLimits {
   frameBytes: number
 }
 
-export interface ForwardPorts extends Pick<FetcherPorts, 'fetchReplies' | 'clock' | 'connectionOf'> {
+export interface ForwardPorts extends Pick<FetcherPorts, 'clock' | 'connectionOf'> {
+  readonly fences: Pick<Fences, 'issue' | 'whenFenced'>
   readonly tracer?: ForwardTracer | null
   readonly inDoubt?: Pick<InDoubtFrames, 'decide' | 'isDeciding'>
   /** May a write that is forwarded now be repeated at the next primary? */
@@ -86,6 +92,17 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'fetchReplies' | 'clock
     body: Buffer,
     length: number,
     callback: (outcome: ForwardOutcome) => void,
+    permit: Readonly<IssuedPermit>,
+  ): void
+  /** As in `FetcherPorts`. The permit is for deferred writes, except those of the frames up to `abandonedFrame` (0: none). */
+  fetchReplies(
+    peerId: string,
+    client: number,
+    bytes: number,
+    lengthMax: number,
+    callback: (outcome: ForwardOutcome) => void,
+    permit: Readonly<IssuedPermit>,
+    abandonedFrame: number,
   ): void
   /** The current primary of the slot, which may be this node; undefined: there is none. */
   primaryId(slot: number): string | undefined
@@ -93,8 +110,8 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'fetchReplies' | 'clock
   withScript(request: Buffer): Buffer | undefined
   /** True: the keys of the request have several primaries by now, and the callee takes it over. */
   divide?(item: ForwardItem, request: Buffer): boolean
-  /** Closes the client's connection, if that is how it is told of an open outcome. False: it needs an error. */
-  disconnect?(client: number): boolean
+  /** The client's connection, if closing it is how that client learns of an unknown outcome. Undefined: it needs an error. */
+  connectionToClose?(client: number): SessionConnection | undefined
   wake(): void
   /** There is room again, after `hasRoom` has returned false. */
   onRoom(): void
@@ -104,8 +121,12 @@ const PLUS = 43
 
 const TRIES_MAX = 9
 const RETRY_DELAY_MS = 40
-/** Longer than a request waits for its next attempt. */
-const DISCONNECTED_MS = 10_000
+/**
+ * The first refusal of a permit is routine after a failover. Further ones mean that the primary or the network is slow, so the
+ * window doubles each time, up to more than `busy-timeout`.
+ */
+const FENCED_TRIES_MAX = 12
+const PERMIT_DOUBLINGS_MAX = 4
 /** More attempts would add load to a node that is overloaded. */
 const OVERLOADED_TRIES_MAX = 2
 /** Frames kept for reuse: allocating new buffers outside the JavaScript heap makes the garbage collector run often. */
@@ -138,11 +159,13 @@ export class Forwards {
     delayed: 0,
     /** Frames that were sent again. */
     framesResent: 0,
+    /** Writes that a primary refused for their permit, and that were sent again. */
+    fenced: 0,
   }
   /** Forwarded requests without a reply, including those that wait for their next attempt. */
   count = 0
   bytes = 0
-  /** Their requests are not sent again: such a client will repeat them on a new connection. */
+  /** Clients that are about to be disconnected. Their requests are not sent again: they will repeat them on a new connection. */
   readonly #disconnected = new Set<number>()
   readonly #ports: ForwardPorts
   readonly fetcher: ReplyFetcher
@@ -173,6 +196,10 @@ export class Forwards {
   /** Writes without a reply: by slot, and at the end those that may use any slot. */
   readonly #writeCounts = new Uint32Array(SLOT_COUNT + 1)
   #lastOrder = 0
+  /** The latest frame with a write that was given up; 0: none. */
+  #abandonedFrame = 0
+  /** When the permit of the latest fetch expires. Such a permit may cover a deferred write of any frame. */
+  #fetchExpiresMs = 0
 
   constructor(ports: ForwardPorts) {
     this.#ports = ports
@@ -180,6 +207,13 @@ export class Forwards {
     this.order = new ClientOrder({ ...ports, firstOpen: () => this.#firstOpen() })
     this.fetcher = new ReplyFetcher({
       ...ports,
+      fetchReplies: (peerId, client, bytes, lengthMax, callback) => {
+        const permit = ports.fences.issue(peerId, PERMIT_WINDOW_MS)
+        this.#fetchExpiresMs = Math.max(this.#fetchExpiresMs, permit.expiresMs)
+        // Frame numbers wrap around, so a very old one must not pass for a future one.
+        if (isAfter(this.#abandonedFrame, this.#numbers.last)) this.#abandonedFrame = 0
+        ports.fetchReplies(peerId, client, bytes, lengthMax, callback, permit, this.#abandonedFrame)
+      },
       frameOf: (number) => this.#sent.get(number),
       onReply: (frame, item, reply, isBorrowed) => {
         if (!this.#pass(item, reply, 0, reply.length))
@@ -188,6 +222,7 @@ export class Forwards {
         this.#finish(frame)
       },
       onLost: (frame, item, outcome) => {
+        if (outcome !== undefined && item.isWrite) return this.#giveUpDeferred(frame, item)
         if (outcome === undefined) this.#fail(item, UNREACHABLE)
         else this.#onSilence(frame, item, outcome)
         this.#complete(item, frame)
@@ -274,7 +309,9 @@ export class Forwards {
     const attempt = this.#attempts.take()
     attempt.frame = frame
     attempt.number = number
-    this.#ports.request(peerId, frame.previous, body.bytes, body.length, attempt.callback)
+    const permit = this.#ports.fences.issue(peerId, frame.permitWindowMs + body.length / slowestBytesPerMs)
+    frame.permitExpiresMs = permit.expiresMs
+    this.#ports.request(peerId, frame.previous, body.bytes, body.length, attempt.callback, permit)
   }
 
   #onAttempt(attempt: Attempt, outcome: ForwardOutcome): void {
@@ -295,20 +332,61 @@ export class Forwards {
     else this.#onOutcome(peerId, frame, outcome)
   }
 
+  /** Reads are routed again at once. Writes stay open until they are fenced, and until it is known whether they left a trace. */
   #onInDoubt(frame: Frame, outcome: ForwardOutcome): void {
     const { heads, items, number, peerId } = frame
+    frame.isInDoubt = true
+    const writes = items.filter((item) => item.isWrite && !item.isDone)
+    if (writes.length === 0) return this.#onOutcome(peerId, frame, outcome)
+    for (const item of items) {
+      if (item.isWrite || item.isDone) continue
+      this.#onSilence(frame, item, outcome)
+      this.#complete(item, frame)
+    }
     const repeatable = items.filter((_item, at) => isRepeatable(headAt(heads.bytes, at)))
-    if (repeatable.length === 0) return this.#onOutcome(peerId, frame, outcome)
-    this.#ports.inDoubt!.decide(peerId, (lastTaken) => {
+    let hasNoTrace = false
+    let awaitedCount = repeatable.length === 0 ? 1 : 2
+    const conclude = (): void => {
+      if (--awaitedCount > 0) return
       if (this.#sent.get(number) !== frame) assertionFailed('A frame in doubt is not sent again.', { number })
-      const hasNoTrace = lastTaken !== undefined && isAfter(number, lastTaken)
       for (const item of repeatable) {
         if (!hasNoTrace || item.isDone) continue
         this.#again(frame, { ...item, tries: { ...item.tries, endedId: peerId } })
         this.#complete(item, frame)
       }
       this.#onOutcome(peerId, frame, outcome)
+    }
+    this.#fence(frame, writes, conclude)
+    if (repeatable.length === 0) return
+    this.#ports.inDoubt!.decide(peerId, (lastTaken) => {
+      hasNoTrace = lastTaken !== undefined && isAfter(number, lastTaken)
+      conclude()
     })
+  }
+
+  /** The primary had deferred this write, and the fetch of its reply has failed. */
+  #giveUpDeferred(frame: Frame, item: ForwardItem): void {
+    const { order } = item
+    frame.isInDoubt = true
+    this.#fence(frame, [item], () => {
+      // A late fetch may have brought the reply meanwhile, and then the item may be in use for another request.
+      if (item.isDone || item.order !== order) return
+      this.#failOpen(item)
+      this.#complete(item, frame)
+      this.#finish(frame)
+    })
+  }
+
+  /** Calls `callback` once these writes of the frame can no longer start. Until then their clients send nothing that could overtake them. */
+  #fence(frame: Frame, writes: readonly ForwardItem[], callback: () => void): void {
+    if (this.#abandonedFrame === 0 || isAfter(frame.number, this.#abandonedFrame))
+      this.#abandonedFrame = frame.number
+    for (const { clientFlags } of writes) this.order.holdUntilReplies(clientOf(clientFlags))
+    this.#ports.fences.whenFenced(
+      frame.peerId,
+      Math.max(frame.permitExpiresMs, this.#fetchExpiresMs),
+      callback,
+    )
   }
 
   /** The peer has run no frame after `lastTaken` and never will: send them all again, in order. */
@@ -316,7 +394,7 @@ export class Forwards {
     if (++refused.resendCount > RESENDS_MAX) return this.#onOutcome(refused.peerId, refused, NOT_RUN)
     const behind: Frame[] = []
     for (const frame of this.#sent.values()) {
-      if (frame.peerId !== refused.peerId) continue
+      if (frame.peerId !== refused.peerId || frame.isInDoubt) continue
       if (lastTaken === 0 || isAfter(frame.number, lastTaken)) behind.push(frame)
     }
     const { peerId } = refused
@@ -354,7 +432,8 @@ export class Forwards {
     item.start = frame.raws.length
     frame.raws.raw(bytes, start, end)
     item.end = frame.raws.length
-    const isFirstRetry = item.tries.count > 0 && this.order.isFirstRetryTo(peerId)
+    frame.permitWindowMs = Math.max(frame.permitWindowMs, permitWindowOf(item))
+    const isFirstRetry = item.tries.order !== undefined && this.order.isFirstRetryTo(peerId)
     const head = headOf(item.database, item.isWrite, isFailover(item.tries, peerId), isFirstRetry)
     const vote = this.#ports.votesFor?.(peerId, item.slot) === true ? HAS_VOTE : 0
     writeHead(head | vote | (this.#mayRepeat(item) ? IS_REPEATABLE : 0), item.clientFlags, frame.heads)
@@ -457,6 +536,7 @@ export class Forwards {
     const wasSignal = takeSignal(replies, start)
     item.trace?.span?.end(errorOf(replies, start, end))
     if (replies[start] === PLUS && isOk(replies, start, end)) taker.fillReply(place, OK)
+    else if (wasSignal && FENCED_REPLY.equals(replies.subarray(start, end))) this.#renewPermit(frame, item)
     else if (wasSignal && this.#runsAgain(item, replies.subarray(start, end))) this.#again(frame, item)
     else if (wasSignal && this.#sendsScript(frame, item, replies.subarray(start, end))) return
     else if (taker.fillSpan !== undefined) taker.fillSpan(place, replies, start, end)
@@ -490,16 +570,37 @@ export class Forwards {
     this.#fail(item, OVERLOADED_REPLY)
   }
 
+  /** The write must be fenced by now. */
   #failOpen(item: ForwardItem): void {
-    this.onOutcomeOpen(clientOf(item.clientFlags))
-    this.#fail(item, OUTCOME_OPEN)
+    const { place, taker } = item
+    this.counters.failed++
+    this.reportUnknownOutcome(clientOf(item.clientFlags), () => taker.fillReply(place, OUTCOME_OPEN))
   }
 
-  /** A write of this client has got no reply. Call this before its place is filled. */
-  onOutcomeOpen(client: number): void {
-    if (this.#disconnected.has(client) || !this.#ports.disconnect?.(client)) return
+  /**
+   * A write of this client has an unknown outcome. `fillReply` is called when its -TIMEOUT may be put in place, perhaps within the
+   * call. A closed connection reports all requests of the client as unknown, so it stays open until each has ended or is fenced.
+   */
+  reportUnknownOutcome(client: number, fillReply: () => void): void {
+    const connection = this.#ports.connectionToClose?.(client)
+    if (connection === undefined) return fillReply()
     this.#disconnected.add(client)
-    this.#ports.clock.after(DISCONNECTED_MS, () => this.#disconnected.delete(client))
+    this.order.afterReplies(client, () => {
+      this.#disconnected.delete(client)
+      // The first call sends the replies that are ready.
+      connection.closeAfterFlush()
+      connection.destroy('error')
+      fillReply()
+    })
+  }
+
+  /** The primary has refused the write for its permit, and has sent a new token. So there is no reason to wait. */
+  #renewPermit(frame: Frame, item: ForwardItem): void {
+    const fencedCount = (item.tries.fencedCount ?? 0) + 1
+    if (fencedCount > FENCED_TRIES_MAX) return this.#fail(item, UNREACHABLE)
+    this.counters.fenced++
+    const request = frame.raws.bytes.subarray(item.start, item.end)
+    this.#sendLater(item, { ...item.tries, fencedCount }, frame.peerId, request, 0)
   }
 
   #again(frame: Frame, item: ForwardItem): void {
@@ -515,12 +616,12 @@ export class Forwards {
     this.counters.rerouted++
     // The first delay is cut short if another node seems to be the primary, so the second one is no longer.
     const delayMs = RETRY_DELAY_MS * 2 ** Math.min(Math.max(0, item.tries.count - 1), 4)
+    this.#sendLater(item, { ...item.tries, count: item.tries.count + 1 }, triedId, request, delayMs)
+  }
+
+  #sendLater(item: ForwardItem, tries: Tries, triedId: string, request: Buffer, delayMs: number): void {
     const order = orderOf(item) || ++this.#lastOrder
-    const next = newItem({
-      ...item,
-      tries: { ...item.tries, count: item.tries.count + 1, order },
-      isDone: false,
-    })
+    const next = newItem({ ...item, tries: { ...tries, order }, isDone: false })
     const raw = Buffer.from(request)
     this.count++
     this.bytes += raw.length
@@ -563,121 +664,11 @@ function orderOf(item: ForwardItem): number {
   return item.tries.order ?? item.order
 }
 
+function permitWindowOf({ tries }: ForwardItem): number {
+  if (tries.fencedCount === undefined) return PERMIT_WINDOW_MS
+  return PERMIT_WINDOW_MS * 2 ** Math.min(tries.fencedCount - 1, PERMIT_DOUBLINGS_MAX)
+}
+
 function isOk(replies: Buffer, start: number, end: number): boolean {
   return end - start === OK.length && replies[start + 1] === OK[1] && replies[start + 2] === OK[2]
-}
-
-interface FlowLimits {
-  /** Bytes under way, of all clients together. */
-  totalBytes: number
-  /** Bytes under way, of one client. */
-  clientBytes: number
-  /** Bytes under way at first and after an idle time, when the cost of requests is not known (RFC 5681, 4.1). */
-  startBytes: number
-  /** Shorter requests are limited by their number alone, and their bytes are not counted here. */
-  longBytes: number
-}
-
-interface Sender {
-  bytes: number
-  /** The connection that is held back; null: the client may go on. */
-  held: SessionConnection | null
-}
-
-/** The part of the free room that one client may use. */
-const SHARE = 1 / 8
-const MOMENT_MS = 25
-const GROWTH = 1.5
-const REST_MS = 1000
-/** A client may always have this much under way, however slow the replies are. */
-const BYTES_MIN = 131_072
-
-/**
- * A client that sends long requests for other nodes faster than those reply has to wait, and no other client does. Each client
- * may use a share of the free room, so the room never runs out for others.
- *
- * The requests of other clients queue behind those under way. So no more bytes may be under way than were answered within a
- * moment (25 ms) before. A long value is usually cheap to write, but costly where hundreds of small ones are evicted for it.
- */
-export class FlowControl {
-  limits: FlowLimits = {
-    totalBytes: 32 * 2 ** 20,
-    clientBytes: 2 ** 20,
-    startBytes: 2 ** 18,
-    longBytes: 4096,
-  }
-  /** Bytes of long requests under way. */
-  bytes = 0
-  readonly #connectionOf: (client: number) => SessionConnection | undefined
-  readonly #monotonicMs: () => number
-  readonly #senders = new Map<number, Sender>()
-  /** Bytes answered per moment, measured while requests were always under way; 0: not known yet. */
-  #momentBytes = 0
-  #repliedBytes = 0
-  #sinceMs = 0
-
-  constructor(connectionOf: (client: number) => SessionConnection | undefined, monotonicMs: () => number) {
-    this.#connectionOf = connectionOf
-    this.#monotonicMs = monotonicMs
-  }
-
-  get hasRoom(): boolean {
-    return this.bytes < this.limits.totalBytes
-  }
-
-  add(client: number, bytes: number): void {
-    if (bytes < this.limits.longBytes) return
-    if (this.bytes === 0) this.#begin(this.#monotonicMs())
-    this.bytes += bytes
-    let sender = this.#senders.get(client)
-    if (sender === undefined) this.#senders.set(client, (sender = { bytes: 0, held: null }))
-    sender.bytes += bytes
-    if (sender.held !== null || sender.bytes <= this.#allowance()) return
-    sender.held = this.#connectionOf(client) ?? null
-    sender.held?.hold()
-  }
-
-  remove(client: number, bytes: number): void {
-    if (bytes < this.limits.longBytes) return
-    this.bytes -= bytes
-    this.#measure(bytes)
-    const sender = this.#senders.get(client)
-    if (sender === undefined || sender.bytes < bytes)
-      assertionFailed('Only bytes in flight are removed.', { client, bytes, inFlight: sender?.bytes })
-    sender.bytes -= bytes
-    if (sender.held !== null && sender.bytes <= this.#allowance() / 2) {
-      sender.held.release()
-      sender.held = null
-    }
-    if (sender.bytes === 0) this.#senders.delete(client)
-  }
-
-  #allowance(): number {
-    const { clientBytes, startBytes, totalBytes } = this.limits
-    const repliedSoon = Math.max(BYTES_MIN, (this.#momentBytes || startBytes) / this.#senders.size)
-    return Math.min(clientBytes, repliedSoon, Math.max(0, totalBytes - this.bytes) * SHARE)
-  }
-
-  #begin(nowMs: number): void {
-    if (nowMs - this.#sinceMs > REST_MS) this.#momentBytes = 0
-    this.#measureFrom(nowMs)
-  }
-
-  #measure(bytes: number): void {
-    this.#repliedBytes += bytes
-    const nowMs = this.#monotonicMs()
-    const tookMs = nowMs - this.#sinceMs
-    if (tookMs >= MOMENT_MS) {
-      this.#momentBytes = (this.#repliedBytes * MOMENT_MS) / tookMs
-      this.#measureFrom(nowMs)
-    } else if (this.bytes === 0) {
-      // All was answered in less than a moment: allow more next time. The interval is too short to measure how much.
-      this.#momentBytes = (this.#momentBytes || this.limits.startBytes) * GROWTH
-    }
-  }
-
-  #measureFrom(nowMs: number): void {
-    this.#sinceMs = nowMs
-    this.#repliedBytes = 0
-  }
 }

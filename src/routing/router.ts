@@ -25,11 +25,13 @@ import type { RequestRouter, ScriptScope } from '../session/request-router.ts'
 import { acceptsStaleReads, type Session } from '../session/session.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
 import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
+import { writePermitOf } from './forwarding/forwarded-requests.ts'
 import { LeaseReads, type LeaseReadsParts } from './forwarding/lease-reads.ts'
 import { awaitsPrimary, EARLIER, NO_OWNERS, NO_ROOM, POSTPONED } from './forwarding/parking.ts'
 import {
   crossSlot,
   DOWN,
+  FENCED,
   NOT_PRIMARY,
   NOT_REPEATED,
   NOT_SERVED,
@@ -74,6 +76,8 @@ export class Router implements RequestRouter {
   readonly settings: RouterSettings
   /** True while this node starts, or an edge node dials: requests that need slot owners are parked. */
   isClosed = false
+  /** True for a moment after this process was paused. Such requests are parked too, and dropped if their client has hung up. */
+  isThawing = false
   /** While the router is closed, such requests get this error instead. */
   refusal: string | undefined
   readonly leaseReads: LeaseReads
@@ -112,13 +116,18 @@ export class Router implements RequestRouter {
     return this.#parts.lease.isOver
   }
 
+  get mayHaveOrphans(): boolean {
+    return this.#parts.readIndex.mayHaveOrphans
+  }
+
   onUnchanged(session: Session, row: CommandRow, args: Args): void {
     this.#barriers.onUnchanged(session, row, args)
   }
 
   route(session: Session, row: CommandRow, args: Args): boolean {
     if (session.hasFailedOver && !isPlain(row)) return this.#refuse(session, NOT_REPEATED)
-    if (this.isClosed && this.#needsPeers(row)) {
+    if (session.isProxied && this.#isFencedByTerm(session, row, args)) return this.#refuse(session, FENCED)
+    if ((this.isClosed || this.isThawing) && this.#needsPeers(row)) {
       if (this.refusal !== undefined) return this.#refuseAll(session, this.refusal)
       if (!session.isProxied) return this.#park(session, args, NO_OWNERS)
     }
@@ -140,6 +149,17 @@ export class Router implements RequestRouter {
     return (
       this.#admitKeys(session, row, args) && (row.script === undefined || !parking.postpones(session, args))
     )
+  }
+
+  /** Was a slot of this forwarded write recovered after its permit was issued (fencing.ts)? A transaction is checked as a whole. */
+  #isFencedByTerm(session: Session, row: CommandRow, args: Args): boolean {
+    const { fences, roles } = this.#parts
+    const permit = writePermitOf(session)
+    if (permit === undefined || !fences.isStale(permit) || !needsOwners(row) || row.name === 'exec')
+      return false
+    if (roles.isTogether) return true
+    this.#keys.read(row, args)
+    return this.#keys.slots.some((slot) => !fences.admitsSlot(permit, slot))
   }
 
   /** Can a request for the slot run here now, whatever its command is? */

@@ -66,7 +66,9 @@ export interface RequestRouter {
   onWritten(session: Session, replyPlace: number): void
   /** Must even reads at level ONE be confirmed by other owners at the moment? */
   readonly confirmsReads: boolean
-  /** A command has run on this node and changed nothing. */
+  /** Must a write leave a version even on the keys that it does not change (orphaned-writes.ts)? */
+  readonly mayHaveOrphans: boolean
+  /** A command has run on this node and changed nothing, or not all of its keys. */
   onUnchanged(session: Session, row: RoutedRow, args: Args): void
   /** Are there new effects, or replies that may have to wait for other owners, since the last call of `onWritten`? */
   readonly hasWritten: boolean

@@ -149,14 +149,14 @@ export class Tombstones {
   }
 
   /**
-   * Gives a removal a new version under the current term and notes it as the latest change of `space`. Returns the time
-   * of the expiry, 0 for a removal. A replicated expiry ends in half a millisecond, which no command can set.
+   * Gives an absent key a tombstone with a new version under the current term, and notes it as the latest change of `space`.
+   * Returns the time of the expiry, 0 for a removal. A replicated expiry ends in half a millisecond, which no command can set.
    */
   renew(space: ChangingKeyspace, database: number, key: Uint8Array, start: number, end: number): number {
     const ref = this.find(database, key, start, end)
-    const hasExpired = this.hasExpired(ref)
-    space.baseVersion = this.entries.versionOf(ref)
-    space.baseTerm = this.entries.termOf(ref)
+    const hasExpired = ref !== 0 && this.hasExpired(ref)
+    space.baseVersion = ref === 0 ? 0 : this.entries.versionOf(ref)
+    space.baseTerm = ref === 0 ? 0 : this.entries.termOf(ref)
     space.hlc.stamp(space)
     space.newTerm = space.terms[this.#groups.slotOf(key, start, end)]!
     const expiredMs = hasExpired ? wallMsOf(space.newVersion) + REPLICATED_MS : 0

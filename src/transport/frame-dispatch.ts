@@ -103,11 +103,13 @@ function dispatchVerb(
   const isRequest = row.answer !== undefined || number === verbs.failure.number
   if (!areFields(row.fields, fields) || end - bodyAt > row.bodyBytesMax || isRequest !== (correlation !== 0))
     return `malformed ${row.name} frame`
-  // 7. The link serves its own verbs: failure, mesh, ping and goodbye.
+  // 7. The link serves its own verbs: failure, mesh, fencing-token, ping and goodbye.
   if (handler === undefined) {
     if (number === verbs.failure.number)
       exchange.onFailure(correlation, fields[0] as number, fields[1] as string)
     else if (number === verbs.mesh.number) link.onMesh(fields)
+    else if (number === verbs.fencingToken.number)
+      link.fencing.onToken(fields[0] as number, fields[1] as number, exchange.context.ports.monotonicMs())
     else if (row.answer === undefined) return `${row.name} frame after the handshake`
     else exchange.put(verbs.answer, correlation, [], nothing, 0, 0)
     if (number === verbs.goodbye.number) link.onGoodbye(fields[0] === 'leaving' ? 'leaving' : 'duplicate')

@@ -59,6 +59,8 @@ export class Exchange {
   #sentEpoch = 0
   /** The same for the count of taken frames. */
   #sentTakenCount = 0
+  /** The serial number of the last fencing token sent on this link. */
+  #sentTokenSerial = 0
 
   constructor(context: LinkContext, link: FlushableLink) {
     this.context = context
@@ -157,6 +159,7 @@ export class Exchange {
     const { counters, epoch, gate, headers, takenCount } = this.context
     if (takenCount !== this.#sentTakenCount) this.#sendTaken()
     if (epoch.number !== this.#sentEpoch) this.sendEpoch()
+    if (this.context.fencingTokenSerial !== this.#sentTokenSerial) this.sendFencingToken()
     if (verb.number > ownNumberMax && verb.isRoutine !== true) counters.workFrames++
     const mayCompress = findValues !== undefined && end - start >= VALUE_BYTES_MIN
     const fixedBytes = mayCompress ? 0 : fixedBytesOf(fields)
@@ -183,6 +186,12 @@ export class Exchange {
     const { number, term } = this.context.epoch
     this.#sentEpoch = number
     this.put(verbs.epoch, 0, [number, term], nothing, 0, 0)
+  }
+
+  sendFencingToken(): void {
+    const { fencingGeneration, fencingTokenSerial, ports } = this.context
+    this.#sentTokenSerial = fencingTokenSerial
+    this.put(verbs.fencingToken, 0, [fencingGeneration, Math.floor(ports.monotonicMs())], nothing, 0, 0)
   }
 
   #sendTaken(): void {

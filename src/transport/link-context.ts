@@ -12,6 +12,7 @@ import type { Log } from '../log/log.ts'
 import { RepeatLimit } from '../log/repeat-limit.ts'
 import { Pause } from '../scheduling/pause.ts'
 import { frameBytesMax, HeaderCodec } from './frame.ts'
+import { NO_GENERATION } from './link-fencing.ts'
 import {
   Answer,
   Arrival,
@@ -109,6 +110,10 @@ export class LinkContext {
   /** By coordinator. No peer may read a frame before it knows which frames were taken until then (in-doubt-frames.ts). */
   readonly taken = new Map<string, TakenFrame>()
   takenCount = 0
+  /** The generation in this node's fencing tokens (routing/forwarding/fencing.ts). */
+  fencingGeneration = NO_GENERATION
+  /** When this number has changed, each link sends a new token before its next frame. */
+  fencingTokenSerial = 0
   /** Null without a disk. */
   gate: OutputGate | null = null
   /** The links with frames that wait at the gate. */

@@ -8,6 +8,7 @@ import type { MeshIdentity } from '../../gossip/index.ts'
 import type { BreakerLimits } from './circuit-breaker.ts'
 import type { Compression } from './compression.ts'
 import { bodyBytesMax } from './frame.ts'
+import type { LinkFencing } from './link-fencing.ts'
 import type { MeshKeys } from './mesh-keys.ts'
 import type { DEMANDS, VerbRow } from './verbs.ts'
 import type { Address } from './wires.ts'
@@ -131,6 +132,7 @@ export type Callback = (outcome: Outcome) => void
 /** The other end of a link, as handlers see it. */
 export interface Correspondent {
   readonly peer: PeerIdentity
+  readonly fencing: LinkFencing
   /** False: not sent, and counted. */
   send(verb: VerbRow, fields: readonly unknown[], body?: Buffer, start?: number, end?: number): boolean
   request(

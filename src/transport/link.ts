@@ -13,6 +13,7 @@ import { Exchange } from './frame-exchange.ts'
 import { type Greeting, Handshake, HandshakeDeadline, peerMeshOf } from './handshake.ts'
 import { LinkClose } from './link-close.ts'
 import type { LinkContext } from './link-context.ts'
+import { LinkFencing } from './link-fencing.ts'
 import { LinkLog } from './link-log.ts'
 import {
   type Callback,
@@ -45,6 +46,7 @@ export class Link implements ReceivingLink, WireEvents {
   turnedAway: string | undefined
   readonly farewell: LinkClose
   readonly deadline: HandshakeDeadline
+  readonly fencing = new LinkFencing()
   /** While true nothing leaves: the frames on an older link to the same peer come first. */
   #isCorked: boolean
   readonly #exchange: Exchange
@@ -174,6 +176,10 @@ export class Link implements ReceivingLink, WireEvents {
 
   sendEpoch(): void {
     if (this.isUp) this.#exchange.sendEpoch()
+  }
+
+  sendFencingToken(): void {
+    if (this.isUp) this.#exchange.sendFencingToken()
   }
 
   /** `deadlineMs` counts from now; Infinity: wait as long as the link lives. */
@@ -488,6 +494,7 @@ export class Link implements ReceivingLink, WireEvents {
   #end(reason: CloseReason): void {
     this.state = 'closed'
     this.#wire = undefined
+    this.fencing.onClosed()
     this.context.counters.linksClosed++
     this.#exchange.onClosed(reason)
     this.#log.closed(reason)

@@ -27,6 +27,10 @@ export class Correlations {
     this.#last = last
   }
 
+  get last(): number {
+    return this.#last
+  }
+
   next(): number {
     this.#last = this.#last === 0xffffffff ? 1 : this.#last + 1
     return this.#last

@@ -273,6 +273,11 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     for (const link of this.#links) link.sendEpoch()
   }
 
+  /** Edge nodes can be many, so they get the token with their next frame. */
+  announceFencingToken(): void {
+    for (const link of this.#links) if (!link.peer.isEdge) link.sendFencingToken()
+  }
+
   /** All links that are up, for CLUSTER LINKS. */
   describe(): LinkDescription[] {
     const rows: LinkDescription[] = []

@@ -135,6 +135,8 @@ export const verbs = {
   mesh: { number: 10, name: 'mesh', kind: 'control', fields: mesh, bodyBytesMax: 0, answer: undefined },
   /** Body: another frame, with its long values compressed (compression.ts). */
   compressed: { ...long, number: 11, name: 'compressed', fields: [] },
+  /** The sender's fencing token (routing/forwarding/fencing.ts): its generation, and its monotonic clock in milliseconds. */
+  fencingToken: { ...notice, number: 12, name: 'fencing-token', fields: [isCount, isCount] },
 
   /** Body: one gossip packet. */
   gossip: {
@@ -148,7 +150,7 @@ export const verbs = {
   },
   /**
    * Raw requests for the primary of their slots: fingerprint of the placement, number of the frame sent before this one (0:
-   * none). Reply: raw replies. If that frame has not arrived, nothing runs, and the reply names the last frame that has. Its
+   * none), and the write permit (fencing.ts): generation and deadline. Reply: raw replies. If that frame has not arrived, nothing runs, and the reply names the last frame that has. Its
    * fields are for the holder of a lease: the last batch that it must have, and the last stable one.
    */
   forward: {
@@ -157,13 +159,14 @@ export const verbs = {
     isForEdgeKeys: true,
     kind: 'request',
     isPausable: true,
-    fields: [isFingerprint, isU32],
+    fields: [isFingerprint, isU32, isCount, isCount],
     bodyBytesMax: longBodyBytesMax,
     answer: { ...values, fields: [isCount, isCount] },
   },
   /**
    * The next part of the replies that `forward` has deferred: number of the client, how many bytes (0:
-   * the client has disconnected), the longest reply that may be begun. Reply: pieces of replies, or only
+   * the client has disconnected), the longest reply that may be begun, the last frame that the sender has given
+   * up, and the permit for deferred writes. Reply: pieces of replies, or only
    * the length of the next one; empty: nothing is left for that client.
    */
   fetch: {
@@ -171,9 +174,27 @@ export const verbs = {
     name: 'fetch',
     isForEdgeKeys: true,
     isPausable: true,
-    fields: [isU32, isU32, isU32],
+    fields: [isU32, isU32, isU32, isU32, isCount, isCount],
     bodyBytesMax: 0,
     answer: values,
+  },
+  /** Revokes all write permits that the sender has issued so far (fencing.ts). Refused while it has another link to the receiver. */
+  revokePermits: {
+    number: 125,
+    name: 'revoke-permits',
+    isForEdgeKeys: true,
+    fields: [],
+    bodyBytesMax: 0,
+    answer: empty,
+  },
+  /** Does a quorum confirm the receiver as the primary of these slots (fencing.ts)? Body: { u16 slot }*; empty: all slots. */
+  confirmPrimary: {
+    number: 126,
+    name: 'confirm-primary',
+    isForEdgeKeys: true,
+    fields: [],
+    bodyBytesMax: 2 ** 15,
+    answer: empty,
   },
   /** What became of early replies: their number. Reply: the final replies, or nothing if the early ones were right. */
   outcome: {
@@ -444,14 +465,14 @@ export const verbs = {
   },
   /**
    * Flushes a database: its physical number above 0, or 0 for all; the version up to which everything is removed,
-   * 0 for everything present now. The reply holds the version up to which the receiver has removed everything.
+   * 0 for everything present now; for that case, a write permit (fencing.ts). The reply holds the version up to which the receiver has removed everything.
    */
   flush: {
     number: 32,
     name: 'flush',
     waitsForDisk: true,
     isPausable: true,
-    fields: [isU32, isCount],
+    fields: [isU32, isCount, isCount, isCount],
     bodyBytesMax: 0,
     answer: { fields: [isCount], bodyBytesMax: 0 },
   },
@@ -529,7 +550,7 @@ export const verbs = {
   },
   /**
    * A blocking request without a deadline: the sender's number of it (always rising), its head, the
-   * client flags. The reply says whether there was room for it; the client's reply follows as `woken`.
+   * client flags, the write permit. The reply says whether there was room for it; the client's reply follows as `woken`.
    */
   wait: {
     number: 44,
@@ -537,7 +558,7 @@ export const verbs = {
     isForEdgeKeys: true,
     kind: 'request',
     isPausable: true,
-    fields: [isCount, isU32, isU32],
+    fields: [isCount, isU32, isU32, isCount, isCount],
     bodyBytesMax: longBodyBytesMax,
     answer: { fields: [isFlag], bodyBytesMax: 0 },
   },

@@ -202,6 +202,7 @@ export class WorldNode implements PeerPort {
       repair: (peerId, done) => this.repair.antiEntropy.repairPeer(peerId, done),
     })
     this.readIndex = new ReadIndex({
+      orphans: { mayExist: false },
       ...parts,
       // The test delivers effects, so none are in flight.
       batches: { hasTouched: false, forgetTouched() {}, joinWaiting() {}, touchUnconfirmed() {} },

@@ -15,6 +15,8 @@ function healingOf(): MeshReplication {
     pool: {} as Pool,
     replay: first!.node.replay,
     eviction: first!.node.eviction,
+    isAnyMissing: () => false,
+    isWritten: () => true,
     isAnyAway: () => false,
     onReady: () => {},
     waitingSlots: () => [],

@@ -258,7 +258,7 @@ test('a peer that did not notice the end of a link learns which waits are over',
   const stage = new MeshStage(3)
   const waiting = begin(stage, 0, `BLPOP ${B} 0`)
   stage.nodes[0]!.waits.onLinkDown('node-1')
-  stage.nodes[0]!.waits.onLinkUp('node-1')
+  stage.nodes[0]!.waits.onLinkUp('node-1', 0)
   stage.settle(() => stage.nodes[0]!.waits.remote.counters.retries === 1)
   stage.settle(() => true)
   stage.nodes[1]!.client().request(`RPUSH ${B} x y`)
@@ -278,13 +278,13 @@ test('waits at a node that is gone without closing its link move to the next pri
   assert.deepEqual(after(stage, waiting), [POPPED(B, 'x')])
 })
 
-test('the outcome is unknown when a node confirms neither a wait nor its end', () => {
+test('a client waits beyond its timeout while the primary may still pop for it', () => {
   const stage = new MeshStage(3)
   stage.nodes[0]!.deafTo.add('node-1')
-  const waiting = begin(stage, 0, `BLPOP ${B} 0`)
   const brief = begin(stage, 0, `BLPOP ${B} 1`)
-  assert.match(after(stage, waiting)[0]!, /^-TIMEOUT /)
-  assert.match(after(stage, brief)[0]!, /^-TIMEOUT /)
+  assert.throws(() => after(stage, brief), /a client still waits/)
+  stage.nodes[0]!.deafTo.clear()
+  assert.deepEqual(after(stage, brief), ['*-1\r\n'])
 })
 
 test('a peer that alone noticed the end of a link reports it, and its waits are requested again', () => {
@@ -292,7 +292,7 @@ test('a peer that alone noticed the end of a link reports it, and its waits are 
   const waiting = begin(stage, 0, `BLPOP ${B} 0`)
   stage.nodes[1]!.waits.onLinkDown('node-0')
   assert.equal(stage.nodes[1]!.node.state.waiters.count, 0)
-  stage.nodes[1]!.waits.onLinkUp('node-0')
+  stage.nodes[1]!.waits.onLinkUp('node-0', 0)
   stage.settle(() => stage.nodes[1]!.waits.served.count === 1)
   stage.nodes[1]!.client().request(`RPUSH ${B} x`)
   assert.deepEqual(after(stage, waiting), [POPPED(B, 'x')])

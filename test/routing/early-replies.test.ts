@@ -63,6 +63,7 @@ function serve(batches: readonly number[], { wantsAll = false, isWrite = true } 
   const answers: (string | undefined)[] = []
   let barrier: Barrier | undefined
   const host: ForwardedHost = {
+    monotonicMs: () => 0,
     slabs: new SlabPool(),
     leases: NO_LEASES,
     userOf: () => TRUSTED,

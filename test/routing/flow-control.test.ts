@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { FlowControl } from '../../src/routing/forwarding.ts'
+import { FlowControl } from '../../src/routing/forwarding/flow-control.ts'
 import { ownSession } from '../../src/session/own-session.ts'
 
 const KB = 1024

@@ -26,6 +26,7 @@ function forward(stageNode: StageNode, words: readonly string[]): string {
   const host = {
     slabs: new SlabPool(),
     leases: NO_LEASES,
+    monotonicMs: () => 0,
     userOf: () => TRUSTED,
     onRequest: stageNode.serve.bind(stageNode),
     onTurnStart: () => {

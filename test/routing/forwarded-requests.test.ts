@@ -13,6 +13,7 @@ import { NO_LEASES } from '../support/no-leases.ts'
 
 test('a frame reuses the buffers of the previous one', () => {
   const host: ForwardedHost = {
+    monotonicMs: () => 0,
     slabs: new SlabPool(),
     leases: NO_LEASES,
     userOf: () => TRUSTED,
@@ -39,6 +40,7 @@ test('a frame reuses the buffers of the previous one', () => {
 test('bytes after the last request of a frame are not mistaken for the start of the next', () => {
   const names: string[] = []
   const host: ForwardedHost = {
+    monotonicMs: () => 0,
     slabs: new SlabPool(),
     leases: NO_LEASES,
     userOf: () => TRUSTED,

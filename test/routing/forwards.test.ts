@@ -9,6 +9,7 @@ import { Frame, newItem } from '../../src/routing/forwarding/forward-frame.ts'
 import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.ts'
 import { type ForwardPorts, Forwards } from '../../src/routing/forwarding.ts'
 import { buffersMade } from '../support/made-buffers.ts'
+import { NO_FENCING } from '../support/no-fencing.ts'
 
 const SHED: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: true }
 
@@ -25,6 +26,7 @@ function stage(ports: Partial<ForwardPorts> = {}) {
   const rooms: number[] = []
   const due: { delayMs: number; run: () => void }[] = []
   const forwards: Forwards = new Forwards({
+    fences: NO_FENCING,
     request: (peerId, previous, body, bytes, callback) => {
       const values = [...body.toString('latin1', 0, bytes).matchAll(/\nv(\d)\r/g)]
         .map((found) => found[1])

@@ -8,6 +8,7 @@ import { frameNumberOf, rawsAt } from '../../src/routing/forwarding/forward-code
 import { NO_TRIES, newItem } from '../../src/routing/forwarding/forward-frame.ts'
 import { FrameOrder } from '../../src/routing/forwarding/frame-order.ts'
 import { Forwards } from '../../src/routing/forwarding.ts'
+import { NO_FENCING } from '../support/no-fencing.ts'
 import { Clock, rngOf } from '../transport/mesh-world.ts'
 
 const BIRTH = 1
@@ -21,6 +22,7 @@ function lossyPair(lossShare: number, seed: number) {
   const replies: string[] = []
   let isBreaking = false
   const forwards: Forwards = new Forwards({
+    fences: NO_FENCING,
     request: (_peerId, previous, body, length, callback) => {
       const own = Buffer.from(body.subarray(0, length))
       if (isBreaking) {

@@ -33,6 +33,7 @@ import { expiryOf, Parking } from '../../src/routing/forwarding/parking.ts'
 import { ReplyBacklog } from '../../src/routing/forwarding/reply-backlog.ts'
 import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.ts'
 import type { RouterSettings } from '../../src/routing/forwarding/router-settings.ts'
+import { LOCAL_PERMIT } from '../../src/routing/forwarding/write-permit.ts'
 import { Forwards } from '../../src/routing/forwarding.ts'
 import { InternalCommands } from '../../src/routing/internal-commands/internal-commands.ts'
 import { PubsubRelay } from '../../src/routing/pubsub/pubsub-relay.ts'
@@ -45,10 +46,12 @@ import type { Session } from '../../src/session/session.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { Tombstones } from '../../src/store/tombstones.ts'
+import { LinkFencing } from '../../src/transport/link-fencing.ts'
 import { Answer, Arrival, type Callback, type Correspondent } from '../../src/transport/link-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import type { VerbRow } from '../../src/transport/verbs.ts'
 import { TRUSTED } from '../../src/users/user.ts'
+import { NO_FENCING } from '../support/no-fencing.ts'
 import { NO_LEASES } from '../support/no-leases.ts'
 import { ownersInTurn } from '../support/owners-in-turn.ts'
 import { Prng } from '../support/prng.ts'
@@ -97,8 +100,8 @@ export class MeshStage {
     const [first, second] = [this.nodes[one]!, this.nodes[other]!]
     first.waits.onLinkDown(second.id)
     second.waits.onLinkDown(first.id)
-    first.waits.onLinkUp(second.id)
-    second.waits.onLinkUp(first.id)
+    first.waits.onLinkUp(second.id, 0)
+    second.waits.onLinkUp(first.id, 0)
   }
 
   node(id: string): StageNode {
@@ -236,7 +239,9 @@ export class StageNode {
     this.unconfirmed = new UnconfirmedWrites({ ...context, batches: this.batches })
     this.forwards = new Forwards({
       request: (peer, _previous, body, length, callback) => this.#forward(peer, body, length, callback),
-      fetchReplies: (...words) => this.#fetch(...words),
+      fences: NO_FENCING,
+      fetchReplies: (peer, client, bytes, lengthMax, callback) =>
+        this.#fetch(peer, client, bytes, lengthMax, callback),
       connectionOf: (client) => this.clients[client - 1],
       primaryId: (slot) => this.roles.primaryId(slot),
       clock,
@@ -253,7 +258,7 @@ export class StageNode {
     this.backlog = new ReplyBacklog({
       clock,
       queuedBytesTo: ({ id }) => (stage.alive.has(id) ? 0 : undefined),
-      run: (peer, body, flow, done) => {
+      run: (peer, body, flow, _permit, done) => {
         new Forwarded(this.#host, this.wallMs(), done).begin(peer, body, 0, body.length, flow).run()
       },
       give: (buffer) => this.#host.slabs.give(buffer),
@@ -267,6 +272,7 @@ export class StageNode {
       readIndex,
       replica,
       settings,
+      fences: NO_FENCING,
       isEdge: false,
       call: executor.call,
       dispatch: this.node.dispatch,
@@ -280,9 +286,9 @@ export class StageNode {
     }
     this.#internal = new InternalCommands(parts)
     this.scatterGather = new ScatterGather(parts, this.#internal)
-    this.waits = new BlockingRequests(parts)
+    this.waits = new BlockingRequests(parts, { lastMs: () => 0, intervalMs: () => 1000 })
     const { scatterGather, waits } = this
-    const lease = new ReadLease({ ...parts, wasSpokenFor: () => this.isSpokenFor })
+    const lease = new ReadLease({ ...parts, wasSpokenFor: () => this.isSpokenFor, onThaw() {} })
     this.router = new Router({
       ...parts,
       claims: { termOf: (slot) => space.terms[slot]! },
@@ -372,6 +378,7 @@ export class StageNode {
       replica,
       claims: { termOf, isInformed: (slot) => !this.uninformed.has(slot) },
       completeSlots: { isShared: () => false },
+      orphans: { mayExist: false },
       readRepair: { compare() {} },
       admitEffects: (slot, primary, term) =>
         roles.acceptsFrom(slot, primary) && (promised.get(slot) ?? 0) <= term,
@@ -410,6 +417,7 @@ export class StageNode {
       slabs: new SlabPool(),
       leases: NO_LEASES,
       userOf: () => TRUSTED,
+      monotonicMs: this.clock.monotonicMs,
       onRequest: (session, args) => this.serve(session, args),
       onTurnStart: () => {
         executor.beginTurn(this.wallMs())
@@ -523,7 +531,14 @@ export class StageNode {
   ): void {
     this.#stage.deliver(() => {
       const { backlog } = this.#stage.node(peer)
-      backlog.serve(this.id, client, bytes, lengthMax, (body, length) => this.#answer(callback, body, length))
+      backlog.serve(
+        this.id,
+        client,
+        bytes,
+        lengthMax,
+        { permit: LOCAL_PERMIT, abandonedFrame: 0 },
+        (body, length) => this.#answer(callback, body, length),
+      )
     })
   }
 
@@ -554,6 +569,7 @@ export class StageNode {
       arrival.set(1, fields, own, 0, own.length)
       const from = {
         peer: { id: this.id },
+        fencing: new LinkFencing(),
         answer: (_correlation: number, words: readonly unknown[], bytes?: Buffer, at = 0, to = 0) => {
           const answer = new Answer()
           const body = Buffer.from(bytes?.subarray(at, to) ?? [])

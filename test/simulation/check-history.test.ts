@@ -50,6 +50,21 @@ test('a register: a read returns the last value, or one written concurrently', (
   assert.equal(resultOf(write, did(5, 6, 'GET r', bulk('a')), did(7, 8, 'GET r', NIL)), 'impossible')
 })
 
+test('a fenced write cannot take effect after a write that began after the fence', () => {
+  const open = did(0, 0, 'SET r old')
+  const fenced = { ...open, fencedMs: 10 }
+  const overwritten = [did(20, 30, 'SET r new', OK), did(40, 50, 'GET r', bulk('old'))]
+  assert.equal(resultOf(open, ...overwritten), 'linearizable')
+  assert.equal(resultOf(fenced, ...overwritten), 'impossible')
+  assert.equal(resultOf({ ...open, fencedMs: 25 }, ...overwritten), 'linearizable')
+  // A write that changes nothing counts too, but a read does not.
+  assert.equal(resultOf(fenced, did(20, 30, 'DEL r', integer(0)), overwritten[1]!), 'impossible')
+  assert.equal(resultOf(fenced, did(20, 30, 'GET r', NIL), overwritten[1]!), 'linearizable')
+  // The fenced write may still precede a write that would also be possible without it.
+  const removed = [did(20, 30, 'SREM s b', integer(0)), did(40, 50, 'SMEMBERS s', array('a'))]
+  assert.equal(resultOf({ ...did(0, 0, 'SADD s a'), fencedMs: 10 }, ...removed), 'linearizable')
+})
+
 test('a write with an unknown outcome may take effect late or never, but cannot be undone', () => {
   const first = did(0, 10, 'SET r a', OK)
   const open = did(20, 0, 'SET r b')

@@ -50,5 +50,13 @@ export function connect(mesh: DataMesh, { address }: DataNode) {
     send(words)
     return take()
   }
-  return { replies, state, write: (bytes: Buffer) => void wire.write(bytes), send, take, call }
+  return {
+    replies,
+    state,
+    write: (bytes: Buffer) => void wire.write(bytes),
+    send,
+    take,
+    call,
+    close: () => wire.close(),
+  }
 }

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
+import { LOCAL_PERMIT } from '../../src/routing/forwarding/write-permit.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { connect, type Directives, sceneOf } from './client-scene.ts'
 import { runUntil, runUntilCalm } from './data-scenes.ts'
@@ -174,7 +175,14 @@ test('a request that outlives the link of its edge node does not run as a truste
   runUntilCalm(mesh)
   assert.equal(pool.edgeUserOf(id), undefined)
   admin.call('RPUSH bank:jobs one')
-  routing.waits.served.begin(id, 1, 0, 0, Args.from('BLPOP', 'bank:jobs', '0').bytes)
+  routing.waits.served.begin(
+    { id, birth: 0 },
+    1,
+    0,
+    0,
+    Args.from('BLPOP', 'bank:jobs', '0').bytes,
+    LOCAL_PERMIT,
+  )
   mesh.world.runFor(50)
   assert.equal(routing.requests.userOf(id).isUnrestricted, false)
   assert.match(admin.call('LLEN bank:jobs'), /1$/)

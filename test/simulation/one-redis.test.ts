@@ -310,7 +310,7 @@ test('elements that are popped for the clients of a killed node return to their 
   producer.say('SELECT 1', 'RPUSH l 1 2 3 4 5 6 7 8 9', 'ZADD z -inf a 2.5 b 3 c 4 d 5 e')
   assert.deepEqual(producer.say('LLEN l', 'ZCARD z'), [':1', ':1'])
   mesh.crash(replica, false)
-  mesh.world.runFor(1000)
+  mesh.world.runFor(3000)
   assert.deepEqual(producer.say('LRANGE l 0 -1', 'LRANGE m 0 -1', 'ZRANGE z 0 -1 WITHSCORES'), [
     '["1", "2", "4", "5", "6", "7", "8", "9"]',
     '["3"]',
@@ -347,7 +347,7 @@ test('elements are put back only up to a limit of bytes', () => {
   const producer = new Client(mesh, primary)
   producer.say('RPUSH l 1 2 3')
   mesh.crash(replica, false)
-  mesh.world.runFor(1000)
+  mesh.world.runFor(3000)
   assert.deepEqual(producer.say('LLEN l'), [':2'])
   assert.deepEqual([undelivered.counters.refused, undelivered.byteCount], [1, 0])
 })

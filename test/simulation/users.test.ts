@@ -226,7 +226,15 @@ test('data nodes check every request of a link with an edge key against its user
   admin.call('SET b secret')
   const forwarded = (...words: (string | Buffer)[]): string => {
     const body = requestBody(headOf(0, true, false), 0, Args.fromList(words).bytes)
-    return forge(mesh, edge, primaryId, verbs.forward, [edge.mesh.placement.fingerprint, 0], body)
+    const { deadlineMs, generation } = edge.mesh.routing.requests.fencing.issue(primaryId)
+    return forge(
+      mesh,
+      edge,
+      primaryId,
+      verbs.forward,
+      [edge.mesh.placement.fingerprint, 0, generation, deadlineMs],
+      body,
+    )
   }
   const bytes = (...words: string[]): Buffer => Args.fromList(words).bytes
   assert.match(forwarded('SET', 'a', '1'), /\+OK/)

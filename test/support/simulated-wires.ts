@@ -96,13 +96,12 @@ export class SimulatedWires {
     }
   }
 
-  /** While a firewall rejects TCP between two hosts, their dials are refused. Datagrams still pass. */
+  /** While a firewall rejects TCP between two hosts, their dials are refused. Datagrams and open connections still pass. */
   setRejecting(one: Address, other: Address, isRejecting: boolean): void {
     for (const pair of [`${one} ${other}`, `${other} ${one}`]) {
       if (isRejecting) this.#rejected.add(pair)
       else this.#rejected.delete(pair)
     }
-    if (isRejecting) this.resetConnections(one, other, true)
   }
 
   isRejecting(from: Address, to: Address): boolean {

@@ -257,6 +257,7 @@ export const ROWS: readonly Row[] = [
       'test/client/node-failures.test.ts',
       'test/frameworks/changes.test.ts',
       'test/process/fresh-meshes.test.ts',
+      'test/process/frozen-primary-long.test.ts',
       'test/process/mesh-absence.test.ts',
       'test/process/mesh-busy.test.ts',
       'test/process/mesh-churn.test.ts',

@@ -40,8 +40,13 @@ class Side {
     const { pool } = this.node
     assert.ok(pool.send(this.peerId, verbs.publish, [this.sentCount]))
     const text = `${this.sentCount++}`
-    pool.request(this.peerId, verbs.forward, [1, 0], Buffer.from(text), Number.POSITIVE_INFINITY, (outcome) =>
-      this.answers.push(outcome.kind === 'answer' ? outcome.body.toString() : outcome.reason),
+    pool.request(
+      this.peerId,
+      verbs.forward,
+      [1, 0, 0, 0],
+      Buffer.from(text),
+      Number.POSITIVE_INFINITY,
+      (outcome) => this.answers.push(outcome.kind === 'answer' ? outcome.body.toString() : outcome.reason),
     )
   }
 }

@@ -97,7 +97,7 @@ for (const [name, id, before, after] of [
       if (number === 10) ownKeys.replace([after])
       if (number === 50) keys.replace([NEW, OLD])
       if (number === 200) keys.replace([NEW])
-      dialler.pool.request('data', verbs.forward, [0, number], nothing, 1000, ({ kind }) =>
+      dialler.pool.request('data', verbs.forward, [0, number, 0, 0], nothing, 1000, ({ kind }) =>
         outcomes.push(kind),
       )
       world.run(10)

@@ -44,7 +44,7 @@ test('a member whose port is closed is dialled up to ten times a second, and req
   assert.ok(dials > 100 && dials <= 201, `${dials} dials in 20 s`)
   assert.equal(a.pool.send('b', verbs.gossip, [], body), false)
   const outcomes: string[] = []
-  a.pool.request('b', verbs.forward, [1, 0], body, 9999, (outcome) => outcomes.push(outcome.kind))
+  a.pool.request('b', verbs.forward, [1, 0, 0, 0], body, 9999, (outcome) => outcomes.push(outcome.kind))
   world.run(0)
   assert.deepEqual(outcomes, ['failed'])
   world.node('b', { birth: 2 })
@@ -79,7 +79,7 @@ test('a restarted peer replaces its former process, whose requests fail', () => 
   b.verbs.bind('forward', () => {})
   world.meet()
   const outcomes: string[] = []
-  a.pool.request('b', verbs.forward, [1, 0], body, 60000, (outcome) =>
+  a.pool.request('b', verbs.forward, [1, 0, 0, 0], body, 60000, (outcome) =>
     outcomes.push(outcome.kind === 'failed' ? outcome.detail : outcome.kind),
   )
   world.run(10)
@@ -218,7 +218,7 @@ test('a leaving node answers open requests, sends no new ones, and is not dialle
   )
   world.meet()
   const outcomes: string[] = []
-  a.pool.request('b', verbs.forward, [1, 0], body, 5000, (outcome) => outcomes.push(outcome.kind))
+  a.pool.request('b', verbs.forward, [1, 0, 0, 0], body, 5000, (outcome) => outcomes.push(outcome.kind))
   world.run(10)
   b.pool.leave()
   world.run(100)
@@ -240,7 +240,7 @@ test('close ends all links and fails every request', () => {
   b.verbs.bind('forward', () => {})
   world.meet()
   const outcomes: string[] = []
-  a.pool.request('b', verbs.forward, [1, 0], body, 5000, (outcome) => outcomes.push(outcome.kind))
+  a.pool.request('b', verbs.forward, [1, 0, 0, 0], body, 5000, (outcome) => outcomes.push(outcome.kind))
   world.run(10)
   a.pool.close()
   assert.deepEqual(outcomes, ['failed'])

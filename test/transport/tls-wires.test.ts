@@ -93,7 +93,7 @@ test('requests of every size come back unchanged over TLS, in their order', asyn
     a.pool.request(
       'b',
       verbs.forward,
-      [0, 0],
+      [0, 0, 0, 0],
       body,
       1000,
       (outcome) => outcome.kind === 'answer' && replies.push(Buffer.from(outcome.body)),

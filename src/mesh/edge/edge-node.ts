@@ -120,12 +120,12 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     if (seeds.length === 0) log.warning(sentences.NO_SEEDS)
   }
 
-  onLinkUp(id: string): void {
+  onLinkUp(id: string, link: Link): void {
     const { clock, peerStatuses, routing, scripts } = this.#mesh
     peerStatuses.onLinkUp(id, clock.monotonicMs())
     scripts.onLinkUp(id)
     this.#mesh.observers.onLinkUp(id, false)
-    routing.waits.onLinkUp(id)
+    routing.waits.onLinkUp(id, link.peer.birth)
   }
 
   onLinkDown(id: string): void {

@@ -35,11 +35,13 @@ import { EffectReader } from '../writes/effect-reader.ts'
 import type { Replica } from '../writes/replica.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
 import { isForgettable } from '../writes/zombie-rule.ts'
+import type { OrphanedWrites } from './orphaned-writes.ts'
 import type { ReadRepair } from './read-repair.ts'
 
 export interface ReadIndexParts extends VoteParts {
   readonly batches: Pick<Batches, 'hasTouched' | 'forgetTouched' | 'joinWaiting' | 'touchUnconfirmed'>
   readonly completeSlots: Pick<CompleteSlots, 'isShared'>
+  readonly orphans: Pick<OrphanedWrites, 'mayExist'>
   readonly readRepair: Pick<ReadRepair, 'compare'>
   /** An owner has promised the slot under this term. */
   noteTerm(slot: number, term: number): void
@@ -127,8 +129,21 @@ export class ReadIndex {
     return this.#slots.length > 0
   }
 
-  /** A command has read this key and changed nothing. */
-  note(database: number, key: Buffer, start: number, end: number, slot: number, wantsAll: boolean): void {
+  /** May another node hold a write that was never acknowledged, and that this node has not seen (orphaned-writes.ts)? */
+  get mayHaveOrphans(): boolean {
+    return this.#parts.orphans.mayExist
+  }
+
+  /** A command has read this key and left it unchanged. `isWrite`: the command is a write nevertheless. */
+  note(
+    database: number,
+    key: Buffer,
+    start: number,
+    end: number,
+    slot: number,
+    wantsAll: boolean,
+    isWrite = false,
+  ): void {
     const { batches, roles } = this.#parts
     const peerIds = roles.peersOf(slot)
     if (peerIds.length === 0) return
@@ -138,7 +153,7 @@ export class ReadIndex {
     this.#wantsAll ||= wantsAll
     const hadTouched = batches.hasTouched
     // Only the primary has a term to write under.
-    if (roles.roles[slot] === SERVING) this.#makeOwn(database, key, start, end, slot)
+    if (roles.roles[slot] === SERVING) this.#makeOwn(database, key, start, end, slot, isWrite)
     // The client has written nothing: its reply waits for votes, and the request for them covers this batch.
     if (!hadTouched) batches.forgetTouched()
   }
@@ -253,16 +268,16 @@ export class ReadIndex {
     }
   }
 
-  #makeOwn(database: number, key: Buffer, start: number, end: number, slot: number): void {
+  #makeOwn(database: number, key: Buffer, start: number, end: number, slot: number, isWrite: boolean): void {
     const { effects, space } = this.#parts
     const { tombstones } = space
     const keyState = this.#keyState
     if (space.terms[slot] === 0) assertionFailed('A slot is served only under a claimed term.', { slot })
     keyState.look(database, key, start, end)
     const { here, ref, term, version } = keyState
-    if (here === 'nothing') return
+    if (here === 'nothing' && !(isWrite && this.mayHaveOrphans)) return
     const isOwn = term === space.terms[slot] && version > (this.#unconfirmed.get(slot) ?? 0)
-    if (here === 'tombstone') {
+    if (here !== 'entry') {
       if (isOwn && !tombstones!.isUnreplicatedExpiry(database, key, start, end)) return
       effects.renewRemoval(database, key, start, end)
     } else if (isOwn) return

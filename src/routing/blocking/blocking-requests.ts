@@ -18,7 +18,7 @@ import type { RoutingParts } from '../forwarding/routing-parts.ts'
 import { SubRequestSender } from '../forwarding/sub-request-sender.ts'
 import { LocalWaits } from './local-waits.ts'
 import { RemoteWaits, readWaitMs } from './remote-waits.ts'
-import { UndeliveredPops } from './undelivered-pops.ts'
+import { type PeerHeartbeats, UndeliveredPops } from './undelivered-pops.ts'
 
 const TOO_MANY_WAITS =
   'TRYAGAIN too many clients of this node are blocked on keys of other nodes: nothing was run'
@@ -31,10 +31,13 @@ export class BlockingRequests {
   readonly #keys: RequestKeys
   readonly #movedSlots = new Set<number>()
 
-  constructor(parts: RoutingParts) {
+  constructor(parts: RoutingParts, heartbeats: PeerHeartbeats) {
     const writer = new RequestWriter()
     const sender = new SubRequestSender(parts)
-    this.undelivered = new UndeliveredPops({ ...parts, groups: parts.space.groups, sender, writer })
+    this.undelivered = new UndeliveredPops(
+      { ...parts, groups: parts.space.groups, sender, writer },
+      heartbeats,
+    )
     this.served = new LocalWaits(parts, this.undelivered)
     this.remote = new RemoteWaits({ ...parts, writer, served: this.served })
     this.#parts = parts
@@ -65,10 +68,10 @@ export class BlockingRequests {
     if (isFirst) clock.after(0, () => this.#move())
   }
 
-  onLinkUp(peerId: string): void {
+  onLinkUp(peerId: string, birth: number): void {
     this.served.onLinkUp(peerId)
     this.remote.onLinkUp(peerId)
-    this.undelivered.onLinkUp(peerId)
+    this.undelivered.onLinkUp(peerId, birth)
   }
 
   onLinkDown(peerId: string): void {

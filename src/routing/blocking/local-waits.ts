@@ -14,6 +14,7 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
+import type { PeerIdentity } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { databaseOf, rawsAt, replyOf, requestBody, withoutClient } from '../forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from '../forwarding/forwarded-requests.ts'
@@ -21,6 +22,7 @@ import { NOTHING } from '../forwarding/merge-replies.ts'
 import { errorReply, NOT_PRIMARY, OUTCOME_OPEN } from '../forwarding/refusals.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
 import { takeSignal } from '../forwarding/signals.ts'
+import { WritePermit } from '../forwarding/write-permit.ts'
 import type { UndeliveredPops } from './undelivered-pops.ts'
 
 /**
@@ -78,7 +80,8 @@ export class LocalWaits {
     this.#host = withSmallBuffers(parts.host)
     parts.handlers.bind('wait', (from, { body, correlation, fields }) => {
       const [number, head, clientFlags] = fields as [number, number, number]
-      const isTaken = this.begin(from.peer.id, number, head, clientFlags, body)
+      const permit = new WritePermit().set(from.fencing, fields[3] as number, fields[4] as number)
+      const isTaken = this.begin(from.peer, number, head, clientFlags, body, permit)
       from.answer(correlation, [isTaken])
     })
     parts.handlers.bind('unwait', (from, { correlation, fields }) => {
@@ -107,7 +110,14 @@ export class LocalWaits {
   }
 
   /** False: there is no room. The bytes are used during the call only. */
-  begin(peerId: string, number: number, head: number, clientFlags: number, raw: Buffer): boolean {
+  begin(
+    { birth, id: peerId }: Pick<PeerIdentity, 'birth' | 'id'>,
+    number: number,
+    head: number,
+    clientFlags: number,
+    raw: Buffer,
+    permit: WritePermit,
+  ): boolean {
     const waits = this.#waitsOf(peerId)
     if (waits.size >= this.limits.perPeerMax || waits.has(number)) {
       this.counters.refused++
@@ -119,7 +129,7 @@ export class LocalWaits {
       const onClosed = (): void => {
         if (reply === undefined || wait.isDelivered) return
         const caller = { database: databaseOf(head), clientFlags: withoutClient(clientFlags) }
-        this.#undelivered.keep(peerId, { caller, request: body.subarray(rawsAt(body)), reply })
+        this.#undelivered.keep(peerId, { birth, caller, request: body.subarray(rawsAt(body)), reply })
       }
       if (!waits.delete(number)) return onClosed()
       // No script waits, so here the text of an error can be trusted.
@@ -132,6 +142,7 @@ export class LocalWaits {
     }
     wait.onBlocked = () =>
       this.#sendRewritten(peerId, number, this.#parts.node.waiters.rewrittenOf(wait.session), 0)
+    wait.permit = permit
     waits.set(number, wait)
     wait.begin(peerId, body).run()
     return true

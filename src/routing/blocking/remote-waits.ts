@@ -25,6 +25,7 @@ import { NOTHING } from '../forwarding/merge-replies.ts'
 import { errorReply, OUTCOME_OPEN, UNREACHABLE } from '../forwarding/refusals.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
+import { LOCAL_PERMIT } from '../forwarding/write-permit.ts'
 import { EVERY_WAIT, type LocalWaits } from './local-waits.ts'
 
 export interface RemoteWaitsParts extends RoutingParts {
@@ -66,7 +67,7 @@ const TRIES_MAX = 100
 const WAIT_MS_MAX = 10_000
 /** An accepted wait that is still there after this time is in line: parking for a recovering slot gives up earlier. */
 const IN_LINE_MS = 5000
-/** A node that was asked to end a wait has to reply within this time, or the outcome is open. */
+/** A node that was asked to end a wait has to reply within this time. Then it is asked again, unless it has popped already. */
 const ENDING_MS = 5000
 /** Numbers start at the wall clock * 1000, so that they are higher after each restart. */
 const NUMBERS_PER_MS = 1000
@@ -158,7 +159,9 @@ export class RemoteWaits {
     for (const wait of [...this.#bySession.values()]) {
       if (wait.dueMs > nowMs) this.#expect(wait.dueMs)
       else if (wait.ending === null) this.#finish(wait, nilFor(wait.session.protocol))
-      else this.#leaveOpen(wait)
+      else if (wait.isServed || !wait.isWrite) this.#leaveOpen(wait)
+      // The primary may still pop for this client, so the outcome must not be reported yet. If it is gone, its link will end.
+      else this.#finish(wait, wait.ending)
     }
   }
 
@@ -187,7 +190,8 @@ export class RemoteWaits {
     wait.isServed = false
     this.#byNumber.set(number, wait)
     if (peerId !== selfId) {
-      const fields = [number, head, clientFlags]
+      const { deadlineMs, generation } = this.#parts.fences.issue(peerId)
+      const fields = [number, head, clientFlags, generation, deadlineMs]
       const done: Callback = (outcome) => {
         if (this.#byNumber.get(number) !== wait) return
         if (outcome.kind === 'answer') this.#onRegistered(wait, outcome.fields[0] === true)
@@ -198,7 +202,8 @@ export class RemoteWaits {
       peers.request(peerId, verbs.wait, fields, raw, DEADLINE_MS, done)
     } else {
       wait.letInMs = this.#parts.clock.monotonicMs()
-      if (!served.begin(selfId, number, head, clientFlags, raw)) this.#onRefused(wait)
+      if (!served.begin({ id: selfId, birth: 0 }, number, head, clientFlags, raw, LOCAL_PERMIT))
+        this.#onRefused(wait)
     }
   }
 
@@ -270,15 +275,15 @@ export class RemoteWaits {
       if (reason === 'overload' && tries < TRIES_MAX) {
         clock.after(RETRY_DELAY_MS, () => this.#end(peerId, number, tries + 1))
       } else if (wait !== undefined && reason === 'closed') this.#onRefused(wait)
-      else if (wait !== undefined && reason !== '') this.#leaveOpen(wait)
+      else if (wait !== undefined && reason !== '' && (wait.isServed || !wait.isWrite)) this.#leaveOpen(wait)
     })
   }
 
   #leaveOpen(wait: Wait): void {
     if (!wait.isWrite) return this.#onRefused(wait)
     this.#withdraw(wait)
-    this.#parts.forwards.onOutcomeOpen(clientOf(wait.clientFlags))
-    this.#answer(wait, OUTCOME_OPEN)
+    this.#bySession.delete(wait.session)
+    this.#parts.forwards.reportUnknownOutcome(clientOf(wait.clientFlags), () => wait.place.fill(OUTCOME_OPEN))
   }
 
   /** Later messages about this wait are ignored. */

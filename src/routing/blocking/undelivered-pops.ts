@@ -5,8 +5,11 @@
  * its waiting clients, and nobody gets the reply. A Redis replica that is killed costs a job queue nothing, so ours must not.
  *
  * The rule: a node acknowledges a reply before it gives it to the client (remote-waits.ts). So if the link has ended without the
- * acknowledgement, and the node's port then refuses a connection, the client never had the element. It returns to the end of
- * the key that it came from. After any other end of a link the client may have it, and it stays popped.
+ * acknowledgement because the process has ended, the client never had the element. It returns to the end of the key that it came
+ * from. After any other end of a link the client may have it, and it stays popped.
+ *
+ * A refused connection alone does not prove that a process has ended, because a firewall refuses connections too. So its heartbeats
+ * must stop as well, or another process must appear under its id.
  */
 import { elementsOf } from '../forwarding/merge-replies.ts'
 import {
@@ -18,6 +21,8 @@ import {
 
 /** A blocking request, and its confirmed reply. */
 export interface Pop {
+  /** Identifies the process that has sent the request. */
+  readonly birth: number
   readonly caller: Caller
   readonly request: Buffer
   readonly reply: Buffer
@@ -25,8 +30,17 @@ export interface Pop {
 
 /** A node that refuses later than this may have served its client in the meantime. */
 const KEPT_MS = 5000
+/** A heartbeat that arrives this soon after the refusal may have been sent before it. */
+const IN_FLIGHT_MS = 300
 const ARRAY = '*'.charCodeAt(0)
 const BULK = '$'.charCodeAt(0)
+
+export interface PeerHeartbeats {
+  /** When the last heartbeat of the peer arrived, on the monotonic clock. */
+  lastMs(peerId: string): number
+  /** The time between two heartbeats of the peer. */
+  intervalMs(peerId: string): number
+}
 
 export class UndeliveredPops {
   readonly limits = { bytesMax: 64 * 2 ** 20 }
@@ -36,10 +50,12 @@ export class UndeliveredPops {
   /** By peer, in the order in which they were popped. */
   readonly #kept = new Map<string, Pop[]>()
   /** Peers that have refused a connection since their link ended. */
-  readonly #ended = new Set<string>()
+  readonly #refusing = new Set<string>()
+  readonly #heartbeats: PeerHeartbeats
 
-  constructor(parts: SubRequestParts) {
+  constructor(parts: SubRequestParts, heartbeats: PeerHeartbeats) {
     this.#parts = parts
+    this.#heartbeats = heartbeats
   }
 
   /** The link to the peer has ended, and the peer has not acknowledged this reply. */
@@ -47,30 +63,40 @@ export class UndeliveredPops {
     if (inverseOf(pop) === undefined) return
     if (this.byteCount + sizeOf(pop) > this.limits.bytesMax) return void this.counters.refused++
     this.byteCount += sizeOf(pop)
-    let pops = this.#kept.get(peerId)
-    if (pops === undefined) {
-      const isEnded = this.#ended.has(peerId)
-      pops = []
-      this.#kept.set(peerId, pops)
-      // A pop that is confirmed after the refusal arrives here in the middle of a turn.
-      this.#parts.clock.after(isEnded ? 0 : KEPT_MS, () => {
-        if (this.#kept.get(peerId) !== pops) return
-        if (isEnded) this.#putBack(peerId)
-        else this.#take(peerId)
-      })
-    }
-    pops.push(pop)
+    const known = this.#kept.get(peerId)
+    if (known !== undefined) return void known.push(pop)
+    const pops = [pop]
+    this.#kept.set(peerId, pops)
+    if (this.#refusing.has(peerId)) return this.#awaitSilence(peerId)
+    this.#parts.clock.after(KEPT_MS, () => {
+      if (this.#kept.get(peerId) === pops && !this.#refusing.has(peerId)) this.#take(peerId)
+    })
   }
 
   onRefused(peerId: string): void {
-    if (this.#ended.has(peerId)) return
-    this.#ended.add(peerId)
-    this.#parts.clock.after(KEPT_MS, () => this.#ended.delete(peerId))
-    this.#putBack(peerId)
+    if (this.#refusing.has(peerId)) return
+    this.#refusing.add(peerId)
+    this.#parts.clock.after(KEPT_MS, () => this.#refusing.delete(peerId))
+    this.#awaitSilence(peerId)
   }
 
-  onLinkUp(peerId: string): void {
-    if (!this.#ended.delete(peerId)) this.#take(peerId)
+  onLinkUp(peerId: string, birth: number): void {
+    const hasRefused = this.#refusing.delete(peerId)
+    if (hasRefused && this.#kept.get(peerId)?.every((pop) => pop.birth !== birth)) this.#putBack(peerId)
+    else this.#take(peerId)
+  }
+
+  /** Puts the elements back if the peer misses two heartbeats from now on. */
+  #awaitSilence(peerId: string): void {
+    const pops = this.#kept.get(peerId)
+    if (pops === undefined) return
+    const { clock } = this.#parts
+    const silentFromMs = clock.monotonicMs() + IN_FLIGHT_MS
+    clock.after(IN_FLIGHT_MS + 2 * this.#heartbeats.intervalMs(peerId), () => {
+      if (this.#kept.get(peerId) !== pops) return
+      if (this.#heartbeats.lastMs(peerId) < silentFromMs) this.#putBack(peerId)
+      else this.#take(peerId)
+    })
   }
 
   #putBack(peerId: string): void {

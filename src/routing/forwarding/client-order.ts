@@ -84,6 +84,12 @@ export class ClientOrder {
     return true
   }
 
+  /** Reads no more requests of the client until all its forwarded requests have their replies. */
+  holdUntilReplies(client: number): void {
+    this.#hold(client)
+    this.lookSoon()
+  }
+
   /** Calls `done` when all forwarded requests of the client have their replies. */
   afterReplies(client: number, done: () => void): void {
     this.#hold(client).listeners.push(done)
@@ -134,6 +140,8 @@ export class ClientOrder {
 
 interface Refusal {
   readonly gainedCount: number
+  /** This node is the primary, and has refused a write for its permit. Any later request of the client could overtake it. */
+  readonly isFenced: boolean
   readonly untilMs: number
 }
 
@@ -154,13 +162,14 @@ export class RefusedClients {
     return this.#refusals.size
   }
 
-  add(peerId: string, client: number): void {
+  add(peerId: string, client: number, isFenced = false): void {
     const key = `${client} ${peerId}`
-    const gainedCount = this.#refusals.get(key)?.gainedCount ?? this.#roles.counters.primariesGained
+    const earlier = this.#refusals.get(key)
     this.#refusals.delete(key)
     if (this.count >= this.limits.countMax) return
     this.#refusals.set(key, {
-      gainedCount,
+      gainedCount: earlier?.gainedCount ?? this.#roles.counters.primariesGained,
+      isFenced: isFenced || earlier?.isFenced === true,
       untilMs: this.#nowMs() + this.limits.keptMs,
     })
   }
@@ -171,6 +180,7 @@ export class RefusedClients {
     const refusal = this.#refusals.get(key)
     if (refusal === undefined) return false
     if (isFirstRetry) return !this.#refusals.delete(key)
+    if (refusal.isFenced) return true
     return this.#roles.isTogether || refusal.gainedCount !== this.#roles.counters.primariesGained
   }
 

@@ -14,6 +14,8 @@ export interface Tries {
   readonly silentId: string | undefined
   /** The primary whose process has ended without a trace of this write (in-doubt-frames.ts). */
   readonly endedId?: string
+  /** How often a primary has refused the write because its permit was no longer valid (fencing.ts). */
+  readonly fencedCount?: number
   /** The `order` of the first attempt, from the second one on. */
   readonly order?: number
 }
@@ -121,13 +123,18 @@ export class Frame {
   openCount = 0
   /** The reply to the frame has come; replies that are still missing are deferred. */
   hasReply = false
+  /** The frame got no reply, and may have run. It is never sent again. */
+  isInDoubt = false
+  /** How long its writes may take to start, and when their permit has certainly expired (fencing.ts). */
+  permitWindowMs = 0
+  permitExpiresMs = 0
   readonly items: ForwardItem[] = []
   readonly heads = new ByteWriter()
   readonly raws = new ByteWriter()
 
   clear(): void {
-    this.hasReply = false
-    this.resendCount = 0
+    this.hasReply = this.isInDoubt = false
+    this.resendCount = this.permitWindowMs = 0
     empty(this.items)
     this.heads.release()
     this.raws.release()

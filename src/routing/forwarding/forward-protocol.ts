@@ -14,6 +14,7 @@ import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { HeldLeases } from '../../replication/leases/held-leases.ts'
 import type { Claims } from '../../replication/ownership/claims.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
+import type { ReadIndex } from '../../replication/reads/read-index.ts'
 import type { Replica } from '../../replication/writes/replica.ts'
 import { dropFirst } from '../../scheduling/reused-lists.ts'
 import type { ScriptCache } from '../../scripting/script-cache.ts'
@@ -34,6 +35,7 @@ import { powerlessUser, TRUSTED, type User, within } from '../../users/user.ts'
 import { Forwards } from '../forwarding.ts'
 import { RefusedClients } from './client-order.ts'
 import { EarlyReplies } from './early-replies.ts'
+import { Fencing, type IssuedPermit } from './fencing.ts'
 import {
   EARLY_BYTES,
   earlyOf,
@@ -58,6 +60,7 @@ import type { ForwardOutcome } from './reply-fetcher.ts'
 import { MALFORMED_FRAME, NO_LEASE, ServedFrame } from './served-frame.ts'
 import { requestIn, wordsOf } from './sub-request-sender.ts'
 import { unwrapped } from './user-wrapper.ts'
+import { LOCAL_PERMIT, WritePermit } from './write-permit.ts'
 
 export interface ProtocolParts extends MeshContext {
   readonly pool: Pool
@@ -65,6 +68,7 @@ export interface ProtocolParts extends MeshContext {
   readonly dispatch: Dispatch
   readonly replica: Replica
   readonly claims: Claims
+  readonly readIndex: ReadIndex
   readonly leases: GrantedLeases
   readonly held: HeldLeases
   readonly tracer: ForwardTracer | null
@@ -104,6 +108,7 @@ export class ForwardProtocol {
   readonly host: ForwardedHost
   readonly refused: RefusedClients
   readonly inDoubt: InDoubtFrames
+  readonly fencing: Fencing
   readonly #parts: ProtocolParts
   readonly #listeners: RequestListeners
   readonly #early: EarlyReplies
@@ -139,6 +144,7 @@ export class ForwardProtocol {
     this.#order = new FrameOrder((peerId) => pool.isUp(peerId))
     this.refused = new RefusedClients(roles, clock.pausableMs)
     this.inDoubt = new InDoubtFrames(parts)
+    this.fencing = new Fencing(parts)
     this.forwards = this.#makeForwards()
     this.host = {
       slabs: new SlabPool(SLABS_MAX, SLAB_BYTES, new SlabPool(SLABS_MAX, SMALL_SLAB_BYTES)),
@@ -147,6 +153,7 @@ export class ForwardProtocol {
       onRequest: (session, args) => this.#onRequest(session, this.#unwrap(session, args)),
       wantsScan: () => space.ahead.wantsScan(),
       onAhead: (scan) => space.ahead.expect(scan),
+      monotonicMs: clock.monotonicMs,
       onTurnStart: () => {
         executor.beginTurn(clock.wallMs())
         listeners.router.onTurnStart()
@@ -162,7 +169,7 @@ export class ForwardProtocol {
         const link = pool.linkHealth(id)
         return link?.peer.birth === birth ? link.queuedBytes : undefined
       },
-      run: (peerId, body, flow, done) => this.#serve(peerId, body, done, flow),
+      run: (peerId, body, flow, permit, done) => this.#serve(peerId, body, done, permit, flow),
       give: (buffer) => this.host.slabs.give(buffer),
     })
     this.#bind(parts.handlers)
@@ -174,31 +181,29 @@ export class ForwardProtocol {
     return new Forwards({
       ...parts,
       inDoubt: this.inDoubt,
+      fences: this.fencing,
       // In a spread mesh every node would have to tell all others of the frames of all others.
       mayRepeat: () => roles.isTogether && !pool.context.identity.isEdge,
       votesFor: (peerId, slot) =>
         roles.isTogether && roles.ownsAll
           ? claims.jointTermOf(peerId) !== 0
           : roles.owns(slot) && claims.isInformed(slot) && claims.holderOf(slot) === peerId,
-      request: (peerId, previous, body, length, callback) => {
+      request: (peerId, previous, body, length, callback, permit) => {
         if (peerId === selfId) this.#runLocally(body, length, callback)
-        else this.#request(peerId, previous, body, length, callback)
+        else this.#request(peerId, previous, body, length, callback, permit)
       },
-      fetchReplies: (peerId, client, bytes, lengthMax, callback) => {
-        pool.request(peerId, verbs.fetch, [client, bytes, lengthMax], nothing, DEADLINE_MS, relayTo(callback))
+      fetchReplies: (peerId, client, bytes, lengthMax, callback, permit, abandonedFrame) => {
+        const fields = [client, bytes, lengthMax, abandonedFrame, permit.generation, permit.deadlineMs]
+        pool.request(peerId, verbs.fetch, fields, nothing, DEADLINE_MS, relayTo(callback))
         parts.wake()
       },
       connectionOf: (client) => this.sessionOf(client)?.connection,
       primaryId: (slot) => roles.primaryId(slot),
       withScript: (request) => withScript(node.scripting.cache, request),
       divide: (item, request) => this.#listeners.scatterGather.divide(item, request),
-      disconnect: (client) => {
+      connectionToClose: (client) => {
         const session = roles.isTogether ? this.sessionOf(client) : undefined
-        if (session === undefined || session.isHttp) return false
-        // The first call sends the replies that are ready.
-        session.connection.closeAfterFlush()
-        session.connection.destroy('error')
-        return true
+        return session?.isHttp === false ? session.connection : undefined
       },
       onRoom: () => this.#listeners.router.onRoom(),
     })
@@ -231,7 +236,9 @@ export class ForwardProtocol {
 
   /** Runs a request that has waited. It is a turn of its own: without the end of that turn, a write would get no reply. */
   resume(session: Session, args: Args): void {
-    if (session.connection instanceof Forwarded && session.connection.defersResumed(args)) return
+    const { connection } = session
+    if (connection instanceof Forwarded && (connection.refusesResumed() || connection.defersResumed(args)))
+      return
     this.host.onTurnStart()
     if (session.isProxied) this.#onRequest(session, args)
     else this.#dispatch(session, args)
@@ -275,11 +282,19 @@ export class ForwardProtocol {
     })
     table.bind('fetch', (from, arrival) => {
       const { correlation, fields } = arrival
-      const [client, bytes, lengthMax] = fields as [number, number, number]
-      this.backlog.serve(from.peer.id, client, bytes, lengthMax, (body, length) => {
-        from.answer(correlation, [], body, 0, length)
-        this.#parts.wake()
-      })
+      const [client, bytes, lengthMax, abandonedFrame] = fields as [number, number, number, number]
+      const permit = new WritePermit().set(from.fencing, fields[4] as number, fields[5] as number)
+      this.backlog.serve(
+        from.peer.id,
+        client,
+        bytes,
+        lengthMax,
+        { permit, abandonedFrame },
+        (body, length) => {
+          from.answer(correlation, [], body, 0, length)
+          this.#parts.wake()
+        },
+      )
     })
   }
 
@@ -301,11 +316,12 @@ export class ForwardProtocol {
     body: Buffer,
     length: number,
     callback: (outcome: ForwardOutcome) => void,
+    permit: Readonly<IssuedPermit>,
   ): void {
     const call = this.#calls.take()
     call.peerId = peerId
     call.callback = callback
-    const fields = [this.#parts.fingerprint(), previous]
+    const fields = [this.#parts.fingerprint(), previous, permit.generation, permit.deadlineMs]
     this.#parts.pool.request(peerId, verbs.forward, fields, body, DEADLINE_MS, call.onOutcome, 0, length)
   }
 
@@ -355,12 +371,19 @@ export class ForwardProtocol {
       if (bytes === undefined) callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
       else callback({ kind: 'answer', bytes, start: 0, end })
     }
-    this.#parts.soon(() => this.#serve(this.#parts.selfId, own, respond))
+    this.#parts.soon(() => this.#serve(this.#parts.selfId, own, respond, LOCAL_PERMIT))
   }
 
-  #serve(from: string, body: Buffer, respond: RespondForwarded, flow: ReplyFlowControl | null = null): void {
+  #serve(
+    from: string,
+    body: Buffer,
+    respond: RespondForwarded,
+    permit: WritePermit,
+    flow: ReplyFlowControl | null = null,
+  ): void {
     const forwarded = new Forwarded(this.host, this.#parts.clock.wallMs(), respond)
     forwarded.refused = this.refused
+    forwarded.permit = permit
     forwarded.begin(from, body, 0, body.length, flow).run()
   }
 }

@@ -36,6 +36,7 @@ import {
   isFirstRetry,
   isHttp,
   isNoTouch,
+  isRead,
   protocolOf,
   rawsAt,
   readLevelOf,
@@ -44,8 +45,9 @@ import {
   writeReplies,
 } from './forward-codec.ts'
 import { NOTHING } from './merge-replies.ts'
-import { NOT_PRIMARY, STALE, UNCONFIRMED } from './refusals.ts'
+import { FENCED, FENCED_REPLY, NOT_PRIMARY, STALE, UNCONFIRMED } from './refusals.ts'
 import { isNotPrimary, markSignal, refuseOrSignal } from './signals.ts'
+import { LOCAL_PERMIT, type WritePermit } from './write-permit.ts'
 
 export interface ForwardedHost {
   readonly slabs: SlabPool
@@ -59,6 +61,7 @@ export interface ForwardedHost {
   /** True: `onAhead` is told which requests follow. Only a hint. */
   wantsScan?(): boolean
   onAhead?(scan: RequestScan): void
+  monotonicMs(): number
   onTurnStart(): void
   onTurnEnd(session: Session): void
 }
@@ -127,6 +130,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   remoteAddress = ''
   /** Null: the requests did not come in a sequence of frames. */
   refused: RefusedClients | null = null
+  /** The conditions under which the writes of this frame may start. */
+  permit = LOCAL_PERMIT
   /** The replies will name the last batch that the coordinator must have (rule 1 of granted-leases.ts). */
   namesLastBatch = false
   readonly #host: ForwardedHost
@@ -154,6 +159,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   #isWaiting = false
   #isRunning = false
   #isOver = false
+  /** When the current turn began. No other client's request runs within a turn, so one reading of the clock serves all its writes. */
+  #turnStartMs = 0
 
   constructor(host: ForwardedHost, nowMs: number, respond: RespondForwarded) {
     this.#host = host
@@ -211,6 +218,11 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     return (headAt(this.#heads, this.#ends.length) & HAS_VOTE) === 0 ? undefined : this.remoteAddress
   }
 
+  /** The permit of the request that runs or waits; undefined: it is a read, which may run at any time. */
+  get writePermit(): WritePermit | undefined {
+    return isRead(headAt(this.#heads, this.#ends.length)) ? undefined : this.permit
+  }
+
   /** Have all requests run? Their writes may still be unconfirmed. */
   get hasRun(): boolean {
     return this.#isOver || this.#ends.length === this.#count
@@ -238,6 +250,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (this.#isRunning) assertionFailed('The requests of a frame run one after the other.')
     this.#isRunning = true
     this.#host.onTurnStart()
+    this.#turnStartMs = this.#host.monotonicMs()
     const wantsScan = this.#count > 1 && this.#host.wantsScan?.() === true
     while (!this.#isWaiting && this.#ends.length < this.#count) if (!this.#runNext(wantsScan)) break
     this.#host.onTurnEnd(this.session)
@@ -278,6 +291,21 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   defersResumed(args: Args): boolean {
     if (!this.#flow?.defersResumed(this.#ends.length, this.#heads, args)) return false
     this.#deferred.push(this.#ends.length)
+    return true
+  }
+
+  /** The waiting request is about to run. True: it must not, and has got its refusal. */
+  refusesResumed(): boolean {
+    return this.#refuses(this.#host.monotonicMs(), false)
+  }
+
+  /** Refuses the current request if it would overtake a refused request of its client, or if it is a write without a valid permit. */
+  #refuses(nowMs: number, isFirstRetry: boolean): boolean {
+    const { refused, session } = this
+    if (refused?.count && refused.refuses(this.remoteAddress, session.clientNumber, isFirstRetry))
+      refuseOrSignal(session, NOT_PRIMARY)
+    else if (this.writePermit?.isValidAt(nowMs) === false) refuseOrSignal(session, FENCED)
+    else return false
     return true
   }
 
@@ -371,10 +399,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     session.isHttp = isHttp(clientFlags)
     session.writeLevel = writeLevelOf(clientFlags)
     session.readLevel = readLevelOf(clientFlags)
-    const { refused } = this
-    if (refused?.count && refused.refuses(this.remoteAddress, clientOf(clientFlags), isFirstRetry(head)))
-      refuseOrSignal(session, NOT_PRIMARY)
-    else this.#host.onRequest(session, args)
+    if (!this.#refuses(this.#turnStartMs, isFirstRetry(head))) this.#host.onRequest(session, args)
     if (this.#isWaiting) return true
     const { length } = session.writer
     if (flow !== null && length > flow.replyBytes) {
@@ -398,7 +423,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     markSignal(replies, start)
     this.#isKnownOutside = true
     if (!isNotPrimary(replies, start)) return
-    this.refused?.add(this.remoteAddress, clientOf(clientFlagsAt(this.#heads, this.#ends.length)))
+    const isFenced = replies.subarray(start + 1, start + FENCED_REPLY.length).equals(FENCED_REPLY.subarray(1))
+    this.refused?.add(this.remoteAddress, clientOf(clientFlagsAt(this.#heads, this.#ends.length)), isFenced)
   }
 
   #defer(length: number): true {
@@ -464,4 +490,9 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     this.session.writer.reset(!isKept)
     this.#respond(body, length)
   }
+}
+
+/** The permit of the session's current request; undefined: the request is no forwarded write. */
+export function writePermitOf({ connection }: Session): WritePermit | undefined {
+  return connection instanceof Forwarded ? connection.writePermit : undefined
 }

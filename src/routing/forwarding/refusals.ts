@@ -64,3 +64,6 @@ export const PARTLY = ' (other parts of the request were run)'
 
 /** Between nodes only: the node that got the request is not the primary, and has run nothing. */
 export const NOT_PRIMARY = 'NOTPRIMARY this node is not the primary of the slot'
+/** Between nodes only: the permit of the write is no longer valid (fencing.ts), and nothing was run. */
+export const FENCED = 'NOTPRIMARY the permit of this write is no longer valid'
+export const FENCED_REPLY = errorReply(FENCED)

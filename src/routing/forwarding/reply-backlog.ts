@@ -24,6 +24,7 @@ import type { PeerIdentity } from '../../transport/link-ports.ts'
 import { isAfter } from '../../transport/pending-requests.ts'
 import { clientFlagsAt, clientOf, headAt, isRead, writeHead, writeRequests } from './forward-codec.ts'
 import type { ReplyFlowControl } from './forwarded-requests.ts'
+import { NO_PERMIT, type WritePermit } from './write-permit.ts'
 
 /** One process of a peer. */
 type Coordinator = Pick<PeerIdentity, 'id' | 'birth'>
@@ -33,9 +34,16 @@ export interface BacklogPorts {
   /** Bytes queued that the network has not taken yet; undefined: there is no link to this process. */
   queuedBytesTo(coordinator: Coordinator): number | undefined
   /** Runs requests of a peer's client as a frame of their own; `done` may come within the call. */
-  run(peerId: string, body: Buffer, flow: ReplyFlowControl, done: () => void): void
+  run(peerId: string, body: Buffer, flow: ReplyFlowControl, permit: WritePermit, done: () => void): void
   /** This buffer is no longer read and may be reused. */
   give(buffer: Buffer): void
+}
+
+/** What a fetch allows. A deferred write may run long after its frame was sent, so it needs the permit of a fetch (fencing.ts). */
+export interface FetchPermit {
+  readonly permit: WritePermit
+  /** The coordinator may have given up the frames up to this one, so the permit is not for their writes. */
+  readonly abandonedFrame: number
 }
 
 type Backlogs = Map<number, Backlog>
@@ -133,9 +141,11 @@ export class ReplyBacklog {
     client: number,
     bytes: number,
     lengthMax: number,
+    fetchPermit: FetchPermit,
     callback: (body: Buffer, length: number) => void,
   ): void {
     const backlog = this.of(peerId, client)
+    if (backlog !== undefined) backlog.fetchPermit = fetchPermit
     if (backlog === undefined || bytes === 0) {
       if (backlog !== undefined) this.#cancel(peerId, client, backlog)
       return callback(body.bytes, 0)
@@ -207,7 +217,7 @@ export class ReplyBacklog {
     backlog.isRunning = true
     backlog.runningFrame = batch[0]?.frame
     const flow = new BatchFlowControl(this, backlog, batch, bytes, lengthMax)
-    this.#ports.run(peerId, writeBatch(batch), flow, () => {
+    this.#ports.run(peerId, writeBatch(batch), flow, permitFor(batch, backlog.fetchPermit), () => {
       backlog.isRunning = false
       backlog.runningFrame = undefined
       if (backlog.isForgotten) return this.#dropReplies(backlog)
@@ -219,7 +229,7 @@ export class ReplyBacklog {
     })
   }
 
-  /** Cancels the client's reads; its writes still run. */
+  /** Cancels the client's reads. Its writes still run, as long as the permit of the last fetch is valid. */
   #cancel(peerId: string, client: number, backlog: Backlog): void {
     backlog.isGone = true
     this.#dropReplies(backlog)
@@ -273,6 +283,12 @@ export class ReplyBacklog {
 
 function isBegun({ end, length, start }: DeferredReply): boolean {
   return end - start < length
+}
+
+function permitFor(batch: readonly DeferredRequest[], { abandonedFrame, permit }: FetchPermit): WritePermit {
+  const isAbandoned = ({ frame, head }: DeferredRequest): boolean =>
+    abandonedFrame !== 0 && !isRead(head) && !isAfter(frame, abandonedFrame)
+  return batch.some(isAbandoned) ? NO_PERMIT : permit
 }
 
 /** Takes as many requests as may run in one go. */
@@ -362,6 +378,8 @@ class Backlog {
   isForgotten = false
   /** When something was last added or fetched. */
   usedMs = 0
+  /** Of the latest fetch. */
+  fetchPermit: FetchPermit = { permit: NO_PERMIT, abandonedFrame: 0 }
 
   /** The length of the next reply; 0: it is not known. */
   get nextBytes(): number {

@@ -12,6 +12,7 @@ import type { Batches } from '../../replication/writes/batches.ts'
 import type { Replica } from '../../replication/writes/replica.ts'
 import type { Session } from '../../session/session.ts'
 import type { Forwards } from '../forwarding.ts'
+import type { Fences } from './fencing.ts'
 import type { ForwardedHost } from './forwarded-requests.ts'
 import type { Parking } from './parking.ts'
 import type { RouterSettings } from './router-settings.ts'
@@ -27,6 +28,7 @@ export interface RoutingParts extends MeshContext {
   readonly leases: GrantedLeases
   readonly copies: ReplicaCopies
   readonly forwards: Forwards
+  readonly fences: Fences
   readonly parking: Parking
   /** Runs sub-requests here as if another node had forwarded them. */
   readonly host: ForwardedHost

@@ -13,6 +13,7 @@ import { frameNumberOf } from './forward-codec.ts'
 import type { ForwardTracer, FrameTracer } from './forward-frame.ts'
 import { Forwarded, type ForwardedHost } from './forwarded-requests.ts'
 import type { FrameFlowControl, ReplyBacklog } from './reply-backlog.ts'
+import { WritePermit } from './write-permit.ts'
 
 export const MALFORMED_FRAME = 'malformed forward frame'
 /** The fields of a reply while no replica holds a lease. */
@@ -49,11 +50,12 @@ export class ServedFrame {
     })
     this.#forwarded.refused = parts.refused
     this.#forwarded.namesLastBatch = true
+    this.#forwarded.permit = new WritePermit()
   }
 
   /** The frame is well-formed. True: call `replyEarly` when the effects of this round are on their way. */
   run(from: Correspondent, arrival: Arrival): boolean {
-    const { bytes, end, start } = arrival
+    const { bytes, end, fields, start } = arrival
     const { id } = from.peer
     const forwarded = this.#forwarded
     const { session } = forwarded
@@ -64,6 +66,7 @@ export class ServedFrame {
     this.#flow = this.#parts.backlog.flowOf(from.peer, frameNumberOf(bytes, start), this.#flow)
     this.#isInUse = session.maySuspend = true
     session.tracer = this.#traced
+    forwarded.permit.set(from.fencing, fields[2] as number, fields[3] as number)
     forwarded.begin(id, bytes, start, end, this.#flow).run()
     session.maySuspend = false
     if (forwarded.sharedBatch !== 0) return true

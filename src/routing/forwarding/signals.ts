@@ -4,15 +4,20 @@
  * byte that begins no reply, in place of its dash.
  */
 import type { Session } from '../../session/session.ts'
-import { NOT_PRIMARY } from './refusals.ts'
+import { FENCED, NOT_PRIMARY } from './refusals.ts'
 
 const SIGNAL = 0
 const MINUS = 45
 const NOT_PRIMARY_CODE = 'NOTPRIMARY '
 
+/** Is this one of the two -NOTPRIMARY errors, which only a coordinator may see? */
+export function isSignalError(error: string): boolean {
+  return error === NOT_PRIMARY || error === FENCED
+}
+
 /** Replies with a refusal that may be -NOTPRIMARY. The result tells the caller of a router not to run the request. */
 export function refuseOrSignal(session: Session, error: string): false {
-  session.isSignalling = error === NOT_PRIMARY
+  session.isSignalling = isSignalError(error)
   session.writer.error(error)
   return false
 }

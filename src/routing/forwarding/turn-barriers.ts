@@ -57,7 +57,15 @@ export class TurnBarriers {
     const database = space.databaseMap[session.database]!
     for (let i = 0; i < keys.count; i++) {
       const at = keys.positions[i]!
-      readIndex.note(database, args.bytes, args.starts[at]!, args.ends[at]!, keys.slots[i]!, level === 'all')
+      readIndex.note(
+        database,
+        args.bytes,
+        args.starts[at]!,
+        args.ends[at]!,
+        keys.slots[i]!,
+        level === 'all',
+        isWrite,
+      )
     }
     this.#unchanged = keys.count === 0 ? null : args
   }

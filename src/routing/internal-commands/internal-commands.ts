@@ -31,19 +31,20 @@ import { SENT_BYTES_MAX } from '../../store/effects/effect-log.ts'
 import { TYPE_STREAM } from '../../store/entry.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { streamOf } from '../../store/streams/stream.ts'
-import { Forwarded } from '../forwarding/forwarded-requests.ts'
+import { Forwarded, writePermitOf } from '../forwarding/forwarded-requests.ts'
 import { POSTPONED } from '../forwarding/parking.ts'
 import {
   allNodes,
   crossSlot,
   DOWN,
+  FENCED,
   NOT_PRIMARY,
   TOO_FEW_OWNERS,
   TOO_MANY_WAITING,
 } from '../forwarding/refusals.ts'
 import { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
-import { refuseOrSignal } from '../forwarding/signals.ts'
+import { isSignalError, refuseOrSignal } from '../forwarding/signals.ts'
 import { isTogether, strayPatternOf } from '../forwarding/slot-rule.ts'
 import { isSubscribing } from '../pubsub/shard-channels.ts'
 import { ConditionalStore, STORE, TAKE } from './conditional-store.ts'
@@ -152,7 +153,8 @@ export class InternalCommands {
     slots: Iterable<number>,
     isWrite: boolean,
   ): string | 'parked' | undefined {
-    const { dispatch, parking, roles, settings } = this.#parts
+    const { dispatch, fences, parking, roles, settings } = this.#parts
+    const permit = writePermitOf(session)
     if (session.isProxied && dispatch.holds(session, args, isWrite, this.#resume)) return 'parked'
     if (parking.wouldOvertake(session))
       return parking.park(session, args, POSTPONED) ? 'parked' : TOO_MANY_WAITING
@@ -160,6 +162,7 @@ export class InternalCommands {
       const role = roles.roles[slot]!
       if (role === RECOVERING) return parking.park(session, args, slot) ? 'parked' : TOO_MANY_WAITING
       if (role !== SERVING) return NOT_PRIMARY
+      if (permit !== undefined && !fences.admitsSlot(permit, slot)) return FENCED
       const isLapsed = roles.hasLapses && roles.isLapsed(slot)
       if (isLapsed && isWrite) return TOO_FEW_OWNERS
       if (isLapsed && !settings.allowsStaleReads) return DOWN
@@ -353,7 +356,7 @@ function watchedKeysOf(args: Args, end: number): Buffer[] {
 
 /** As Redis refuses an EXEC whose commands could be queued but cannot be run. */
 export function refusalOfExec(error: string): string {
-  return error === NOT_PRIMARY ? error : `EXECABORT Transaction discarded because of: ${error}`
+  return isSignalError(error) ? error : `EXECABORT Transaction discarded because of: ${error}`
 }
 
 /** The slots of all keys of a transaction that waits for its EXEC. Refilled for each transaction. */

@@ -29,17 +29,21 @@ import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { newItem } from '../forwarding/forward-frame.ts'
+import { writePermitOf } from '../forwarding/forwarded-requests.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
-import { errorReply, FLUSH_LATE, NOT_PRIMARY, TOO_FEW_OWNERS } from '../forwarding/refusals.ts'
+import { errorReply, FENCED, FLUSH_LATE, NOT_PRIMARY, TOO_FEW_OWNERS } from '../forwarding/refusals.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
 import { refuseOrSignal } from '../forwarding/signals.ts'
 import { describe } from '../forwarding/turn-barriers.ts'
+import { WritePermit } from '../forwarding/write-permit.ts'
 
 const DEADLINE_MS = 4000
 /** How long a node expects the flush after a drain. Less than DEADLINE_MS, after which the flush may go on without this node. */
 const EXPECTED_MS = 2000
 /** An edge node gives up a flush that it could not send in this time: it may have been frozen for hours. */
 const LATE_MS = DEADLINE_MS + 1000
+/** A node that was busy for longer than a permit lasts is asked again. */
+const FLUSH_ATTEMPTS_MAX = 3
 const DECIDING_SLOT = 0
 const OPEN = 'TIMEOUT the request was run but not confirmed by enough owners in time: its outcome is unknown'
 
@@ -58,7 +62,10 @@ export class FlushAndSwap {
     parts.handlers.bind('flush', (from, arrival) => {
       const [number, version] = arrival.fields as [number, number]
       if (number > DATABASE_COUNT) return from.fail(arrival.correlation, 'no such database')
-      const { correlation } = arrival
+      const { correlation, fields } = arrival
+      const permit = new WritePermit().set(from.fencing, fields[2] as number, fields[3] as number)
+      // "Everything present now" is an action, not a result: run late, it would remove writes that followed the flush.
+      if (version === 0 && !permit.isValidAt(parts.clock.monotonicMs())) return from.fail(correlation, FENCED)
       const mark = this.#flushHere(number - 1, version)
       parts.leases.whenStable(() => from.answer(correlation, [mark]))
     })
@@ -109,6 +116,9 @@ export class FlushAndSwap {
       () => {},
       () => {
         if (busyError !== undefined) return this.#reply(session, busyError)
+        // The edge node that has forwarded this flush may have given it up during the drain.
+        if (writePermitOf(session)?.isValidAt(this.#parts.clock.monotonicMs()) === false)
+          return this.#reply(session, FENCED)
         // Read the database map only now: before its reply, each peer has sent its order of the databases, if that is newer.
         const database = row.name === 'flushall' ? ALL_DATABASES : space.databaseMap[logical]!
         this.#empty(session, database, peers)
@@ -213,7 +223,7 @@ export class FlushAndSwap {
     session.isBlocked = false
     session.connection.unblock()
     if (isHeard && error === undefined) session.writer.ok()
-    else if (isHeard) session.writer.error(error!)
+    else if (isHeard) refuseOrSignal(session, error!)
     session.connection.markDirty()
   }
 
@@ -259,10 +269,24 @@ export class FlushAndSwap {
     })
   }
 
-  #sendFlush(peerId: string, database: number, version: number, callback: (mark: number) => void): void {
-    this.#parts.peers.request(peerId, verbs.flush, [database + 1, version], NOTHING, DEADLINE_MS, (outcome) =>
-      callback(outcome.kind === 'answer' ? (outcome.fields[0] as number) : 0),
-    )
+  #sendFlush(
+    peerId: string,
+    database: number,
+    version: number,
+    callback: (mark: number) => void,
+    attempt = 1,
+  ): void {
+    const { clock, fences, peers } = this.#parts
+    const { deadlineMs, expiresMs, generation } = fences.issue(peerId)
+    const fields = [database + 1, version, generation, deadlineMs]
+    peers.request(peerId, verbs.flush, fields, NOTHING, DEADLINE_MS, (outcome) => {
+      if (outcome.kind === 'answer') callback(outcome.fields[0] as number)
+      else if (outcome.detail === FENCED && attempt < FLUSH_ATTEMPTS_MAX)
+        this.#sendFlush(peerId, database, version, callback, attempt + 1)
+      else if (version !== 0 || outcome.reason === 'refused' || outcome.reason === 'overload') callback(0)
+      // The request may still arrive. A flush belongs to no term, so only the deadline of its permit fences it.
+      else clock.after(Math.max(0, expiresMs - clock.monotonicMs()), () => callback(0))
+    })
   }
 
   #sendOrder(peerId: string, callback: (version: number) => void): void {

@@ -169,7 +169,7 @@ export class EffectLog {
     this.expire(ref)
   }
 
-  /** Like `renew`, for a key that was removed or has expired. */
+  /** Like `renew`, for a key that was removed, has expired or has never existed. */
   renewRemoval(database: number, key: Uint8Array, start: number, end: number): void {
     if (!this.isOn) return
     const expiredMs = this.#space.tombstones!.renew(this.#space, database, key, start, end)

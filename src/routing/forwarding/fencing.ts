@@ -1,0 +1,279 @@
+/**
+ * Fencing keeps a forwarded write from starting after its coordinator has given it up.
+ *
+ * THE PROBLEM. A coordinator that gets no reply must tell its client at some point that the outcome is unknown. The client then
+ * writes the key again, and that write is acknowledged. But the first request may still exist: in the socket of a frozen primary,
+ * in its parking queue, or in the network. If it ran now, it would overwrite an acknowledged write.
+ *
+ * THE RULES.
+ *   1. Every node sends fencing tokens on its links: its monotonic clock, and a generation that rises whenever it finishes a slot
+ *      recovery. A token goes ahead of other frames, at most once a second unless the generation has changed.
+ *   2. A coordinator attaches a write permit to each frame: the last generation that it has seen on that link, and a deadline on
+ *      the primary's clock, extrapolated from the token. The estimate can only be early. Wall clocks play no part.
+ *   3. The primary starts a write only if all of the following hold at that moment. Otherwise it replies that nothing was run,
+ *      and a coordinator that still waits sends the write again with a new permit.
+ *        deadline   it has not passed
+ *        link       the link on which the write arrived is open, and the coordinator has not revoked its permits
+ *        term       the slots of the write were last recovered before the permit was issued
+ *   4. The coordinator reports an unknown outcome only after it has made sure that one of these conditions fails for good:
+ *        deadline   the whole window of the permit has elapsed on its own clock
+ *        link       the primary has acknowledged `revoke-permits`
+ *        term       a quorum has confirmed other nodes as the primaries of all slots. The old primary can then commit a write
+ *                   only after a new recovery.
+ *
+ * The deadline needs no communication, so it works for an isolated coordinator. The other two keep failover fast, and the term
+ * also protects against a suspended virtual machine, whose monotonic clock stands still.
+ *
+ * A write that has already started, or starts under the deposed term, is ordered before every later write by the conflict rule.
+ * That requires the later write to leave a version even if it changes nothing: see replication/reads/orphaned-writes.ts.
+ *
+ * EXAMPLE. A is the primary in generation 4, and C forwards `SET k old`.
+ *   C -> A   the frame, with generation 4. A is frozen, so the frame waits in its socket.
+ *   C        closes the silent link after 2 s. B takes over. The client still waits.
+ *   C -> B   confirm-primary. B collects the votes of a quorum and replies. Only now C closes the client's connection.
+ *   client   reconnects, and writes `SET k new`, which B and C acknowledge.
+ *   A        thaws, recovers its slots, and serves in generation 5. The frame has generation 4, so `SET k old` is refused.
+ */
+import type { MeshContext } from '../../replication/ownership/context.ts'
+import { SERVING } from '../../replication/ownership/slot-roles.ts'
+import type { ReadIndex } from '../../replication/reads/read-index.ts'
+import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { NO_GENERATION } from '../../transport/link-fencing.ts'
+import { type Arrival, type Correspondent, nothing } from '../../transport/link-ports.ts'
+import type { Pool } from '../../transport/pool.ts'
+import { verbs } from '../../transport/verbs.ts'
+import type { WritePermit } from './write-permit.ts'
+
+/** How long a write may take to start: longer than a request stays parked, and shorter than the timeout of its frame. */
+export const PERMIT_WINDOW_MS = 3500
+/** Monotonic clocks may run 2 % too fast or too slow, as the replica leases assume too. */
+const CLOCK_RATE_MIN = 0.96
+const TOKEN_INTERVAL_MS = 1000
+/** How often a coordinator looks for a node that can confirm a fence. */
+const PROBE_INTERVAL_MS = 5
+/** In a list of slots: every slot, under the joint claim of a primary with `placement together`. */
+const ALL_SLOTS: readonly number[] = []
+
+/** A write permit as its coordinator sees it. */
+export interface IssuedPermit {
+  generation: number
+  /** On the monotonic clock of the primary. */
+  deadlineMs: number
+  /** On the monotonic clock of this node: by then the deadline has certainly passed. */
+  expiresMs: number
+}
+
+/** What the parts that forward or admit writes need. */
+export type Fences = Pick<Fencing, 'issue' | 'whenFenced' | 'isStale' | 'admitsSlot'>
+
+export interface FencingParts extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
+  readonly pool: Pick<Pool, 'announceFencingToken' | 'context' | 'describe' | 'isUp' | 'request' | 'to'>
+  readonly readIndex: Pick<ReadIndex, 'confirm'>
+}
+
+/** One attempt to fence the writes that were sent to a peer before the attempt began. */
+interface Probe {
+  readonly peerId: string
+  readonly callbacks: (() => void)[]
+  expiresMs: number
+  /** The slots for which no other primary is confirmed yet; null: all of them. */
+  unconfirmed: Set<number> | null
+  /** The nodes whose reply is outstanding. */
+  readonly asked: Set<string>
+  isFenced: boolean
+}
+
+export class Fencing {
+  readonly counters = { byDeadline: 0, byLink: 0, byTerm: 0 }
+  readonly #parts: FencingParts
+  /** By slot: the generation that began with its last recovery. */
+  readonly #recoveredIn = new Float64Array(SLOT_COUNT)
+  #lastRecoveredIn = NO_GENERATION
+  #tokenDueMs = 0
+  /** By peer: the probe that has not sent anything yet, which further writes may therefore join. */
+  readonly #starting = new Map<string, Probe>()
+  readonly #issued: IssuedPermit = { generation: NO_GENERATION, deadlineMs: 0, expiresMs: 0 }
+
+  constructor(parts: FencingParts) {
+    this.#parts = parts
+    this.#nextGeneration()
+    parts.handlers.bind('revoke-permits', (from, { correlation }) => this.#onRevoke(from, correlation))
+    parts.handlers.bind('confirm-primary', (from, arrival) => this.#onConfirmPrimary(from, arrival))
+  }
+
+  onTick(nowMs: number): void {
+    if (nowMs < this.#tokenDueMs) return
+    this.#tokenDueMs = nowMs + TOKEN_INTERVAL_MS
+    this.#parts.pool.context.fencingTokenSerial++
+  }
+
+  /** Call before any request runs in these slots. */
+  onRecovered(slots: readonly number[]): void {
+    const generation = this.#nextGeneration()
+    this.#lastRecoveredIn = generation
+    if (slots.length === SLOT_COUNT) this.#recoveredIn.fill(generation)
+    else for (const slot of slots) this.#recoveredIn[slot] = generation
+    this.#parts.pool.announceFencingToken()
+  }
+
+  /** Has any slot been recovered since the permit was issued? Only then `admitsSlot` can fail. */
+  isStale(permit: WritePermit): boolean {
+    return permit.generation < this.#lastRecoveredIn
+  }
+
+  admitsSlot(permit: WritePermit, slot: number): boolean {
+    return permit.generation >= this.#recoveredIn[slot]!
+  }
+
+  /** A permit for a frame that is sent to this peer now. The result is valid until the next call. */
+  issue(peerId: string, windowMs = PERMIT_WINDOW_MS): Readonly<IssuedPermit> {
+    const { clock, pool, selfId } = this.#parts
+    const permit = this.#issued
+    const link = peerId === selfId ? undefined : pool.to(peerId)?.fencing
+    if (link === undefined || link.peerGeneration === NO_GENERATION) {
+      permit.generation = NO_GENERATION
+      permit.deadlineMs = permit.expiresMs = 0
+      return permit
+    }
+    permit.generation = link.peerGeneration
+    permit.expiresMs = clock.monotonicMs() + windowMs
+    const deadlineMs = link.peerClockMs + (permit.expiresMs - link.receivedMs) * CLOCK_RATE_MIN
+    permit.deadlineMs = Math.min(Math.floor(deadlineMs), Number.MAX_SAFE_INTEGER)
+    return permit
+  }
+
+  /**
+   * Calls `callback` once no write that was sent to the peer so far can start, perhaps within the call. `expiresMs` is that of
+   * the latest permit of the writes in question.
+   */
+  whenFenced(peerId: string, expiresMs: number, callback: () => void): void {
+    const { clock } = this.#parts
+    if (clock.monotonicMs() >= expiresMs) return callback()
+    const starting = this.#starting.get(peerId)
+    if (starting !== undefined) {
+      starting.expiresMs = Math.max(starting.expiresMs, expiresMs)
+      starting.callbacks.push(callback)
+      return
+    }
+    const probe: Probe = {
+      peerId,
+      callbacks: [callback],
+      expiresMs,
+      unconfirmed: null,
+      asked: new Set(),
+      isFenced: false,
+    }
+    this.#starting.set(peerId, probe)
+    clock.after(0, () => {
+      this.#starting.delete(peerId)
+      this.#poll(probe)
+    })
+  }
+
+  #poll(probe: Probe): void {
+    if (probe.isFenced) return
+    const { clock, pool, selfId } = this.#parts
+    const leftMs = probe.expiresMs - clock.monotonicMs()
+    if (leftMs <= 0) return this.#finish(probe, 'byDeadline')
+    if (pool.isUp(probe.peerId)) this.#revoke(probe, leftMs)
+    for (const [primaryId, slots] of this.#unconfirmedByPrimary(probe)) {
+      const isReachable = primaryId === selfId || pool.isUp(primaryId)
+      if (primaryId !== probe.peerId && isReachable) this.#askPrimary(probe, primaryId, slots, leftMs)
+    }
+    clock.after(Math.min(PROBE_INTERVAL_MS, leftMs), () => this.#poll(probe))
+  }
+
+  #unconfirmedByPrimary(probe: Probe): Map<string, readonly number[]> {
+    const { roles } = this.#parts
+    if (roles.isTogether) {
+      const primaryId = roles.primaryId(0)
+      return new Map(primaryId === undefined ? [] : [[primaryId, ALL_SLOTS]])
+    }
+    probe.unconfirmed ??= new Set(roles.primaries.keys())
+    const byPrimary = new Map<string, number[]>()
+    for (const slot of probe.unconfirmed) {
+      const primaryId = roles.primaryId(slot)
+      if (primaryId === undefined) continue
+      if (!byPrimary.has(primaryId)) byPrimary.set(primaryId, [])
+      byPrimary.get(primaryId)!.push(slot)
+    }
+    return byPrimary
+  }
+
+  #revoke(probe: Probe, timeoutMs: number): void {
+    const { asked, peerId } = probe
+    if (asked.has(peerId)) return
+    asked.add(peerId)
+    this.#parts.pool.request(peerId, verbs.revokePermits, [], nothing, timeoutMs, (outcome) => {
+      asked.delete(peerId)
+      if (outcome.kind === 'answer') this.#finish(probe, 'byLink')
+    })
+  }
+
+  #askPrimary(probe: Probe, primaryId: string, slots: readonly number[], timeoutMs: number): void {
+    const { pool, selfId } = this.#parts
+    if (probe.asked.has(primaryId)) return
+    probe.asked.add(primaryId)
+    const onResult = (isConfirmed: boolean): void => {
+      probe.asked.delete(primaryId)
+      if (!isConfirmed) return
+      for (const slot of slots) probe.unconfirmed!.delete(slot)
+      if (slots === ALL_SLOTS || probe.unconfirmed!.size === 0) this.#finish(probe, 'byTerm')
+    }
+    if (primaryId === selfId) return this.#confirmOwn(slots, onResult)
+    const body = new ByteWriter()
+    for (const slot of slots) body.u16(slot)
+    pool.request(primaryId, verbs.confirmPrimary, [], body.copy(), timeoutMs, (outcome) =>
+      onResult(outcome.kind === 'answer'),
+    )
+  }
+
+  #finish(probe: Probe, reason: keyof Fencing['counters']): void {
+    if (probe.isFenced) return
+    probe.isFenced = true
+    this.counters[reason]++
+    // A confirmation may arrive in the middle of a group commit, where no client must be resumed.
+    this.#parts.clock.after(0, () => {
+      for (const callback of probe.callbacks) callback()
+      this.#parts.wake()
+    })
+  }
+
+  #onRevoke(from: Correspondent, correlation: number): void {
+    const links = this.#parts.pool.describe().filter(({ id }) => id === from.peer.id)
+    if (links.length > 1) return from.fail(correlation, 'another link to this peer is still open')
+    from.fencing.minGeneration = this.#nextGeneration()
+    from.answer(correlation, [])
+  }
+
+  #onConfirmPrimary(from: Correspondent, { bytes, correlation, end, start }: Arrival): void {
+    const input = new ByteReader(bytes, start, end)
+    const slots: number[] = []
+    while (!input.isAtEnd && !input.isBroken) slots.push(input.u16())
+    if (input.isBroken) return from.fail(correlation, 'not a list of slots')
+    this.#confirmOwn(slots, (isConfirmed) => {
+      if (isConfirmed) from.answer(correlation, [])
+      else from.fail(correlation, 'this node is not the primary of these slots')
+    })
+  }
+
+  /** Asks a quorum whether this node is still the primary of the slots. An empty list means all slots. */
+  #confirmOwn(slots: readonly number[], callback: (isConfirmed: boolean) => void): void {
+    const { readIndex, roles } = this.#parts
+    if (slots.length === 0 && !roles.isTogether) return callback(false)
+    // Under a joint claim, the votes for one slot stand for all.
+    const checked = slots.length === 0 ? [0] : slots
+    if (checked.some((slot) => roles.roles[slot] !== SERVING)) return callback(false)
+    readIndex.confirm(
+      checked.filter((slot) => roles.peersOf(slot).length > 0),
+      callback,
+    )
+  }
+
+  #nextGeneration(): number {
+    const { context } = this.#parts.pool
+    context.fencingTokenSerial++
+    return ++context.fencingGeneration
+  }
+}

@@ -1,0 +1,11 @@
+/*
+ * Freezes from shorter than a failover to longer than the removal of the node.
+ */
+import test from 'node:test'
+import { assertFreezesUndoNothing } from './frozen-primary.ts'
+
+const FREEZES_MS = Array.from({ length: 20 }, (_, round) => (round + 1) * 1000)
+
+test('twenty freezes of 1 to 20 s undo no acknowledged write, with and without persistence', async () => {
+  await Promise.all([assertFreezesUndoNothing(FREEZES_MS, false), assertFreezesUndoNothing(FREEZES_MS, true)])
+})
