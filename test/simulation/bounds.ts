@@ -113,7 +113,9 @@ export function nothingComesBack(history: readonly Operation[]): Violation {
     if (read.outcome !== 'done' || !read.isOrdered || read.words[0] !== 'GET') continue
     const value = read.reply!.value as string
     const endMs = endsMs.get(value) ?? Number.POSITIVE_INFINITY
-    const removal = removals.find(({ invokedMs, returnedMs }) => invokedMs > endMs && returnedMs < read.invokedMs)
+    const removal = removals.find(
+      ({ invokedMs, returnedMs }) => invokedMs > endMs && returnedMs < read.invokedMs,
+    )
     if (removal !== undefined) return `${value} is back though removed by ${removal.returnedMs.toFixed(1)}`
   }
   return undefined

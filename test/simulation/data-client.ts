@@ -149,7 +149,8 @@ export class DataClient {
     this.#serial++
     this.#wire?.close()
     this.#wire = undefined
-    if (this.#options.resendsLike !== undefined) this.#toResend.push(...this.#waiting.map(({ words }) => words))
+    if (this.#options.resendsLike !== undefined)
+      this.#toResend.push(...this.#waiting.map(({ words }) => words))
     this.#waiting = []
     this.#after(RECONNECT_MS, () => this.#connect())
   }

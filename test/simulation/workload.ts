@@ -13,7 +13,10 @@ export type Request = readonly string[]
 
 export interface Workload {
   readonly directives: Readonly<Record<string, string>>
-  readonly clients: readonly (Pick<ClientOptions, 'readLevel' | 'isReadonly' | 'reconnects' | 'resendsLike' | 'next'> & {
+  readonly clients: readonly (Pick<
+    ClientOptions,
+    'readLevel' | 'isReadonly' | 'reconnects' | 'resendsLike' | 'next'
+  > & {
     thinkMsMax?: number
   })[]
   /** Sent once, before the troubles begin. */
