@@ -5,7 +5,7 @@
  * seeds, the id of its mesh) and starts a new life when the mesh has downed or removed the old one. Bytes go in and out through
  * ports, and every change is an event on the bus.
  */
-import { EMPTY_STATE, expireRemovals, latestBirthOf, limitRemovals } from './agreement/merge.ts'
+import { EMPTY_STATE, latestBirthOf, limitRemovals, removalTimeMs } from './agreement/merge.ts'
 import type { MeshState } from './agreement/mesh-state.ts'
 import { AGREEMENT_ROWS } from './agreement/messages.ts'
 import type { AgreementSnapshot } from './agreement/snapshot.ts'
@@ -259,7 +259,7 @@ export class Membership {
     if (founding.isRefounding)
       return void agreement.form(
         this.#former.settings,
-        founding.removalsAfter(this.#former, this.#ports.wallMs()),
+        founding.removalsAfter(this.#former, removalTimeMs(this.#ports)),
       )
     const formerMeshId = this.#mesh.meshId
     this.#mesh.enter(newMeshId(this.#ports.wallMs(), this.#ports.random()), this.#ports.monotonicMs())
@@ -294,11 +294,7 @@ export class Membership {
     oldestIds: readonly string[],
   ): void {
     if (this.#life.isOver) return
-    this.#life.agreement.form(
-      settings,
-      limitRemovals(expireRemovals(removals, this.#ports.wallMs())),
-      oldestIds,
-    )
+    this.#life.agreement.form(settings, limitRemovals(removals), oldestIds)
   }
 
   /** Calls the node at this address for a while. If it is in another mesh, mesh-identity.ts decides which one joins the other. */
@@ -600,7 +596,7 @@ export class Membership {
     return new Calls(
       {
         monotonicMs: () => this.#ports.monotonicMs(),
-        wallMs: () => this.#ports.wallMs(),
+        wallMs: () => removalTimeMs(this.#ports),
         after: (delayMs, run) => this.#ports.after(delayMs, run),
         random: () => this.#ports.random(),
         messenger: this.messenger,

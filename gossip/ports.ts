@@ -12,8 +12,13 @@ export type Address = string
 export interface Timing {
   /** Never goes back; its zero has no meaning. */
   monotonicMs(): number
-  /** Wall-clock time, which may jump: for births, removal records and replay windows only. */
+  /** Wall-clock time, which may jump: for births, mesh ids and events only. */
   wallMs(): number
+  /**
+   * A time on which the members agree and which never jumps, for the ages of removal records. Undefined: it is not known yet, and
+   * no record expires. Default: the wall time.
+   */
+  sharedTimeMs?(): number | undefined
   /**
    * Calls `run` once, after this call has returned. Timers cannot be cancelled: the caller ignores those it no longer
    * needs.

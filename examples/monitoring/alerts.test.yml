@@ -204,6 +204,17 @@ tests:
       - expr: count(ALERTS{alertname="HyperCacheMemoryNearlyFull"})
         eval_time: 20m
         exp_samples: []
+  - name: HyperCacheClockSkew
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_clock_skew_seconds', values: 0x10 -3600x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheClockSkew"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheClockSkew", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
   - name: HyperCacheDiskTrouble
     interval: 1m
     input_series:

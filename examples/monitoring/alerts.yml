@@ -105,6 +105,13 @@ groups:
         annotations:
           summary: A collection is too long to be sent to another owner.
           runbook: docs/run/limits.md
+      - alert: HyperCacheClockSkew
+        expr: abs(hypercache_dist_clock_skew_seconds) > 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The clock of a node differs from the others, so keys expire early or late while it is their primary.
+          runbook: docs/inside/clocks.md
       - alert: HyperCacheCertificateExpires
         expr: hypercache_dist_certificate_days_left < 7
         labels: { severity: warning }

@@ -19,7 +19,15 @@ import { Exchange, History } from './exchange.ts'
 import { leaderBy } from './leader.ts'
 import { admit, forgetNode, type LeaderSettings, leaderActions, weaklyUpActions } from './leader-actions.ts'
 import { givenUp, statusAfterLeave } from './lifecycle.ts'
-import { expireRemovals, isLifeOver, type Merged, mergeContent, withMembers } from './merge.ts'
+import {
+  expireRemovals,
+  isLifeOver,
+  type Merged,
+  mergeContent,
+  removalExpiryTimeMs,
+  removalTimeMs,
+  withMembers,
+} from './merge.ts'
 import type { MemberStatus, MeshState, ReachabilityStatus, Removal, StateMember } from './mesh-state.ts'
 import { SETTINGS_COUNT_MAX } from './messages.ts'
 import { newRow } from './observers.ts'
@@ -175,7 +183,7 @@ export class Agreement {
       this.#self,
       byId,
       config,
-      this.#ports.wallMs(),
+      removalTimeMs(this.#ports),
     )
     this.#change(oldestIds.length === 0 ? first : { ...first, state: withAges(first.state, oldestIds) })
     this.#announce()
@@ -237,7 +245,7 @@ export class Agreement {
    * node.
    */
   forget(id: string): boolean {
-    const merged = this.#end === 'none' ? forgetNode(this.state, id, this.#ports.wallMs()) : undefined
+    const merged = this.#end === 'none' ? forgetNode(this.state, id, removalTimeMs(this.#ports)) : undefined
     this.#act(merged)
     return merged !== undefined
   }
@@ -308,7 +316,7 @@ export class Agreement {
     const { state: remote, digest, seenBits } = envelope
     const before = this.state
     if (before.members.size === 0 && (this.#hooks.isOver(remote) || this.#refutes(remote))) return
-    const removals = expireRemovals(remote.removals, this.#ports.wallMs())
+    const removals = expireRemovals(remote.removals, removalExpiryTimeMs(this.#ports))
     const merged = mergeContent(before, { ...remote, removals }, this.#config.pool)
     const recordsCount = merged.state.reachability.length
     const isTooLarge = recordsCount > RECORDS_COUNT_MAX || merged.state.settings.size > SETTINGS_COUNT_MAX
@@ -406,7 +414,7 @@ export class Agreement {
   // The tick
 
   #purgeRemovals(): void {
-    const kept = expireRemovals(this.state.removals, this.#ports.wallMs())
+    const kept = expireRemovals(this.state.removals, removalExpiryTimeMs(this.#ports))
     this.counters.removalsExpired += this.state.removals.size - kept.size
     this.#history.advance({ ...this.state, removals: kept }, { members: [], removals: [], observers: [] })
   }
@@ -439,7 +447,7 @@ export class Agreement {
   #takeSteps(): void {
     const { members } = this.state
     const settings = { ...this.#config, dc: this.#dc }
-    this.#act(leaderActions(this.state, this.#self.id, settings, this.#ports.wallMs()))
+    this.#act(leaderActions(this.state, this.#self.id, settings, removalTimeMs(this.#ports)))
     this.#farewells.onSteps(members)
   }
 

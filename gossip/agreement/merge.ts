@@ -6,7 +6,9 @@
  * members it refers to, and a stale peer cannot undo anything. The seen set belongs to one exact version: only members that
  * saw the result are kept.
  */
+
 import type { Life } from '../member.ts'
+import type { Timing } from '../ports.ts'
 import { statusRank } from './lifecycle.ts'
 import type { MeshState, Removal, StateMember, VectorClock } from './mesh-state.ts'
 import { isSameRow, keepSubjects, newerRow, type Records, rowEnd } from './reachability.ts'
@@ -126,6 +128,18 @@ export function limitRemovals(removals: Removals, countMax = REMOVALS_COUNT_MAX)
     (a, b) => b[1].removedWallMs - a[1].removedWallMs || (a[0] < b[0] ? -1 : 1),
   )
   return new Map(newestFirst.slice(0, countMax))
+}
+
+type RemovalClock = Pick<Timing, 'sharedTimeMs' | 'wallMs'>
+
+/** The time for a new removal record. */
+export function removalTimeMs(clock: RemovalClock): number {
+  return clock.sharedTimeMs?.() ?? clock.wallMs()
+}
+
+/** The time by which removal records expire. While the shared time is not known, it is before every record. */
+export function removalExpiryTimeMs(clock: RemovalClock): number {
+  return clock.sharedTimeMs === undefined ? clock.wallMs() : (clock.sharedTimeMs() ?? 0)
 }
 
 /** Drops expired removal records; returns the same map if there are none. */

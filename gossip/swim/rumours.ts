@@ -180,11 +180,11 @@ export class Rumours {
   #accuseDeparted(record: MemberRecord, sender: Sender | undefined): void {
     const { timers, config, counters, messenger, members } = this.#context
     const { id, birth } = record
-    const incarnation = this.departed.incarnationToRefute(id, birth, timers.nowMs(), config.probeIntervalMs)
-    if (incarnation === undefined) return
+    const life = this.departed.lifeToExceed(id, birth, timers.nowMs(), config.probeIntervalMs)
+    if (life === undefined) return
     counters.accusationsSent++
     const way = sender?.id === id ? sender : this.#wayTo(id, record.address)
-    answer(messenger, way, [DEAD, id, birth, incarnation, members.self.record.id])
+    answer(messenger, way, [DEAD, id, life.birth, life.incarnation, members.self.record.id])
   }
 
   /** By stream if datagrams are known not to arrive. */
@@ -324,15 +324,21 @@ export class Departed {
   }
 
   /**
-   * The incarnation that this life must exceed to come back, at most once per `pauseMs`; undefined if it cannot come back
-   * or was told recently.
+   * The birth and incarnation that a refused life must exceed to come back, at most once per `pauseMs`; undefined if it cannot
+   * come back or was told recently. A birth below the evicted one may be a new process whose wall clock was set back.
    */
-  incarnationToRefute(id: string, birth: number, nowMs: number, pauseMs: number): number | undefined {
+  lifeToExceed(
+    id: string,
+    birth: number,
+    nowMs: number,
+    pauseMs: number,
+  ): { birth: number; incarnation: number } | undefined {
     const departure = this.#departures.get(id)
-    if (departure === undefined || departure.birth !== birth) return undefined
-    if (!Number.isFinite(departure.incarnation) || nowMs - departure.accusedMs < pauseMs) return undefined
+    if (departure === undefined || nowMs - departure.accusedMs < pauseMs) return undefined
+    const incarnation = birth < departure.birth ? 0 : departure.incarnation
+    if (!Number.isFinite(incarnation)) return undefined
     departure.accusedMs = nowMs
-    return departure.incarnation
+    return { birth: departure.birth, incarnation }
   }
 }
 

@@ -32,7 +32,7 @@ import {
 } from './packet-header.ts'
 import { RateLimit } from './rate-limit.ts'
 import { SEAL_BYTES, SEAL_FRONT_BYTES } from './sealed-packet.ts'
-import { Sealing } from './sealing.ts'
+import { encodeHandshake, isChallenge, isHandshake, Sealing, type Unsealed } from './sealing.ts'
 import {
   DATAGRAM_BYTES_ACCEPTED_MAX,
   DATAGRAM_BYTES_MAX,
@@ -61,6 +61,16 @@ export interface Verification {
 
 const NO_MESSAGES: readonly Message[] = []
 
+/** A sealed packet that waits for the handshake with its sender (sealing.ts). */
+interface HeldPacket extends Unsealed {
+  readonly sender: Sender
+  readonly identity: MeshIdentity
+}
+
+/** Beyond these limits the oldest held packets are dropped. */
+export const HELD_COUNT_MAX = 256
+const HELD_BYTES_MAX = STREAM_BYTES_MAX
+
 export class WireMessenger implements Messenger {
   readonly counters: MessengerCounters
   readonly rateLimit: RateLimit
@@ -73,6 +83,7 @@ export class WireMessenger implements Messenger {
   readonly #codec: Codec
   readonly #sealing: Sealing
   readonly #strangers: StrangerCredit
+  #held: HeldPacket[] = []
   #verification: Verification
   /** Until `onTurn` is called there is a single turn without a budget. */
   #turnStartedMs: number
@@ -225,6 +236,22 @@ export class WireMessenger implements Messenger {
     return plainOver(key === undefined ? packet : this.#sealing.seal(packet, this.#selfId, key, receiverId))
   }
 
+  /** Replies to a packet, under the key of that packet: its sender may have no other. */
+  #sendHandshake(
+    kind: 'challenge' | 'response',
+    { address, id, isStream }: Sender,
+    { key, stamp }: Unsealed,
+  ): void {
+    const packet = encodeHandshake(kind, stamp, headerBytes(this.#selfId) + SEAL_FRONT_BYTES)
+    const flags = FLAG_SEALED | FLAG_FOR_ONE | (isStream ? FLAG_STREAM : 0)
+    writeHeader(packet, flags, key.hint, this.#label, this.#selfId)
+    writeIdentity(packet, NO_IDENTITY)
+    const sealed = plainOver(this.#sealing.seal(packet, this.#selfId, key, id, true))
+    this.counters.handshakesSent++
+    if (isStream) this.#ports.sendStream(address, sealed)
+    else this.#ports.sendDatagram(address, sealed)
+  }
+
   /** A new turn of the event loop has begun: reset the budget. */
   onTurn(): void {
     this.#turnStartedMs = this.#ports.monotonicMs()
@@ -266,17 +293,60 @@ export class WireMessenger implements Messenger {
     if (senderId === this.#selfId) return this.#drop('own')
     const isSealed = isSealedPacket(packet)
     if (!isSealed && this.#isProven) return this.#drop('plain')
-    const opened = isSealed
-      ? this.#sealing.open(packet, bodyAt(packet), senderId, isStream, isForOne(packet) ? this.#selfId : '')
-      : packet.subarray(bodyAt(packet))
-    if (typeof opened === 'string') return this.#drop(opened)
-    const messages = this.#codec.decode(opened)
-    if (messages === undefined) return this.#drop('decode')
+    const sender = { id: senderId, address: from, isStream }
+    if (isSealed) return this.#openSealed(sender, packet)
+    const isQuestion = !isKnown && !isStream
+    const messages = this.#decode(packet.subarray(bodyAt(packet)))
+    if (messages === undefined) return
+    if (isQuestion) this.#strangers.onQuestion(from, bytes.length, nowMs)
+    this.#handOn(sender, identityOf(packet), messages, isQuestion)
+  }
+
+  #openSealed(sender: Sender, packet: Buffer): void {
+    const opened = this.#sealing.open(packet, bodyAt(packet), sender.id, isForOne(packet) ? this.#selfId : '')
+    if (opened === undefined) return this.#drop('sealed')
+    if (isHandshake(opened)) return this.#onHandshake(sender, opened)
+    const sealed = { ...opened, sender, identity: identityOf(packet) }
+    if (this.#acceptIfProven(sealed)) return
+    this.#hold(sealed)
+    this.#sendHandshake('challenge', sender, opened)
+  }
+
+  /** Delivers the packet, or drops it as a replay. False: its age is in doubt, and nothing was done. */
+  #acceptIfProven({ body, identity, sender, stamp }: HeldPacket): boolean {
+    const freshness = this.#sealing.judge(sender.id, stamp, sender.isStream)
+    if (freshness === 'replayed') this.#drop('replayed')
+    const messages = freshness === 'fresh' ? this.#decode(body) : undefined
+    if (messages !== undefined) this.#handOn(sender, identity, messages, false)
+    return freshness !== 'unproven'
+  }
+
+  #hold(packet: HeldPacket): void {
+    const held = this.#held
+    held.push(packet)
+    let bytes = held.reduce((sum, { body }) => sum + body.length, 0)
+    while (held.length > HELD_COUNT_MAX || bytes > HELD_BYTES_MAX) {
+      bytes -= held.shift()!.body.length
+      this.#drop('stale')
+    }
+  }
+
+  #onHandshake(sender: Sender, handshake: Unsealed): void {
+    this.counters.handshakesReceived++
+    // A challenge that echoes an old stamp still gets a response: the challenger then learns that its packet was a recording.
+    if (isChallenge(handshake)) this.#sendHandshake('response', sender, handshake)
+    if (!this.#sealing.acceptHandshake(sender.id, handshake)) return
+    const ofSender = this.#held.filter((packet) => packet.sender.id === sender.id)
+    this.#held = this.#held.filter((packet) => packet.sender.id !== sender.id)
+    for (const packet of ofSender) if (!this.#acceptIfProven(packet)) this.#drop('stale')
+  }
+
+  #decode(body: Uint8Array): readonly Message[] | undefined {
+    const messages = this.#codec.decode(body)
+    if (messages === undefined) return void this.#drop('decode')
     this.counters.packetsOpened++
     this.counters.messagesReceived += messages.length
-    const isQuestion = !isSealed && !isKnown && !isStream
-    if (isQuestion) this.#strangers.onQuestion(from, bytes.length, nowMs)
-    this.#handOn({ id: senderId, address: from, isStream }, identityOf(packet), messages, isQuestion)
+    return messages
   }
 
   #handOn(sender: Sender, identity: MeshIdentity, messages: readonly Message[], isQuestion: boolean): void {

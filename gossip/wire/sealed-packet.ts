@@ -1,7 +1,7 @@
 /**
  * Sealed packet [Rule]: seals a packet with AES-256-GCM over stamp and messages, behind the clear header.
  *
- *   header | nonce 12 | ( coarse wall seconds 4 | counter 6 | messages ) encrypted | tag 16
+ *   header | nonce 12 | ( session 6 | monotonic seconds 4 | counter 6 | messages ) encrypted | tag 16
  *
  * The additional data are the header (version, flags, label fingerprint, sender id), the complete cluster label, and the
  * receiver if known. So nobody without the key can redirect a packet to another sender, receiver, mesh or transport. Each
@@ -15,9 +15,10 @@ const CIPHER = 'aes-256-gcm'
 
 export const NONCE_BYTES = 12
 export const TAG_BYTES = 16
+export const SESSION_BYTES = 6
 const SECONDS_BYTES = 4
 const COUNTER_BYTES = 6
-export const STAMP_BYTES = SECONDS_BYTES + COUNTER_BYTES
+export const STAMP_BYTES = SESSION_BYTES + SECONDS_BYTES + COUNTER_BYTES
 /** Space that must stay free between the header and the messages of a packet to be sealed. */
 export const SEAL_FRONT_BYTES = NONCE_BYTES + STAMP_BYTES
 export const SEAL_BYTES = NONCE_BYTES + STAMP_BYTES + TAG_BYTES
@@ -29,17 +30,25 @@ export function deriveSenderKey(sharedKey: Uint8Array, label: Uint8Array, sender
   return hmac.update('gossip seal 1\0').update(label).update('\0').update(senderId, 'latin1').digest()
 }
 
-export function writeStamp(packet: Buffer, at: number, wallMs: number, counter: number): void {
-  packet.writeUInt32BE(Math.floor(wallMs / 1000) >>> 0, at)
-  packet.writeUIntBE(counter, at + SECONDS_BYTES, COUNTER_BYTES)
+/** What makes a packet unique and shows its age (sealing.ts). */
+export interface Stamp {
+  readonly session: number
+  readonly seconds: number
+  readonly counter: number
 }
 
-export function stampWallMs(opened: Buffer): number {
-  return opened.readUInt32BE(0) * 1000
+export function writeStamp(packet: Buffer, at: number, { counter, seconds, session }: Stamp): void {
+  packet.writeUIntBE(session, at, SESSION_BYTES)
+  packet.writeUInt32BE(seconds, at + SESSION_BYTES)
+  packet.writeUIntBE(counter, at + SESSION_BYTES + SECONDS_BYTES, COUNTER_BYTES)
 }
 
-export function stampCounter(opened: Buffer): number {
-  return opened.readUIntBE(SECONDS_BYTES, COUNTER_BYTES)
+export function readStamp(bytes: Buffer, at: number): Stamp {
+  return {
+    session: bytes.readUIntBE(at, SESSION_BYTES),
+    seconds: bytes.readUInt32BE(at + SESSION_BYTES),
+    counter: bytes.readUIntBE(at + SESSION_BYTES + SECONDS_BYTES, COUNTER_BYTES),
+  }
 }
 
 /**

@@ -1,63 +1,79 @@
 /**
- * Sealing [Machine]: seals and opens the packets of one node: chooses the key and checks for replays.
+ * Sealing: seals and opens the packets of one node, and refuses replays without using the wall clock.
  *
- * The packet counter starts at the wall-clock time (64 counts per millisecond), so a restarted process continues above its
- * former life without stored state. Datagrams and streams have separate replay windows, since thousands of datagrams may
- * overtake a frame that waits for its connection.
+ * Each process draws a random session number. Its packets carry a stamp: the session, the seconds of its monotonic clock, and a
+ * counter. The receiver accepts a packet once (the counter), and only within 30 s of its sending (the seconds). For the second
+ * check it must know the sender's clock, and it learns that by a handshake in which each side echoes a stamp of the other:
+ *
+ *   A -> B   a packet                          B does not know the session, and holds the packet back
+ *   B -> A   challenge: echoes A's stamp       the stamp is recent, so this is no recording: A now knows B's clock
+ *   A -> B   response: echoes B's stamp        B now knows A's clock, and judges the packet that it has held back
+ *
+ * Nobody answers for a session that has ended, so its recorded packets are never accepted, whatever any wall clock says. A packet
+ * that seems too old is challenged as well, because monotonic clocks drift, and stop while a machine is suspended.
+ *
+ *   body of a handshake packet: u8 1 = challenge, 0 = response | echoed stamp
  */
 import { Buffer } from 'node:buffer'
 import type { RandomSource, Timing } from '../ports.ts'
-import { Generations } from './generations.ts'
 import type { GossipKey, Keyring } from './keyring.ts'
 import { headerBytes, keyHintOf, type PacketLabel } from './packet-header.ts'
+import { type Freshness, ReplayGuard } from './replay-guard.ts'
 import {
   NONCE_BYTES,
+  readStamp,
+  SESSION_BYTES,
   STAMP_BYTES,
+  type Stamp,
   seal,
-  stampCounter,
-  stampWallMs,
   TAG_BYTES,
   unseal,
   writeStamp,
 } from './sealed-packet.ts'
 
 /** With one datagram per second from each, all members of a mesh of 16,384 are remembered. */
-const SENDERS_COUNT_MAX = 32_768
-const COUNTS_PER_MS = 64
+const SESSIONS_COUNT_MAX = 32_768
+/** Marks a handshake packet. Other packets count from 1. */
+const HANDSHAKE_COUNTER = 0
+/** An older echo proves too little: the other clock would seem to be behind by that much. */
+const ECHO_AGE_SECONDS_MAX = 10
 
-export type SealFault = 'sealed' | Exclude<Freshness, 'fresh'>
+export const HANDSHAKE_BYTES = 1 + STAMP_BYTES
+
+/** An authentic packet, which may still be a replay. */
+export interface Unsealed {
+  readonly stamp: Stamp
+  readonly body: Buffer
+  /** The key that has opened it. */
+  readonly key: GossipKey
+}
 
 export class Sealing {
   readonly #keyring: Keyring
   readonly #label: PacketLabel
   readonly #ports: Timing & RandomSource
-  readonly #datagrams: ReplayGuard
-  readonly #streams: ReplayGuard
-  #counter: number
+  readonly #guard = new ReplayGuard(SESSIONS_COUNT_MAX)
+  readonly #startedMs: number
+  /** Drawn with the first sealed packet. */
+  #session: number | undefined
+  #counter = HANDSHAKE_COUNTER
 
-  constructor(
-    keyring: Keyring,
-    label: PacketLabel,
-    ports: Timing & RandomSource,
-    sendersCountMax = SENDERS_COUNT_MAX,
-  ) {
+  constructor(keyring: Keyring, label: PacketLabel, ports: Timing & RandomSource) {
     this.#keyring = keyring
     this.#label = label
     this.#ports = ports
-    this.#datagrams = new ReplayGuard(sendersCountMax)
-    this.#streams = new ReplayGuard(sendersCountMax)
-    this.#counter = Math.floor(ports.wallMs()) * COUNTS_PER_MS
+    this.#startedMs = ports.monotonicMs()
   }
 
   get sendersForgottenEarlyCount(): number {
-    return this.#datagrams.sendersForgottenEarlyCount + this.#streams.sendersForgottenEarlyCount
+    return this.#guard.sessionsForgottenEarlyCount
   }
 
   /**
    * Seals a packet that has its header and `SEAL_FRONT_BYTES` of free space behind it. Only the node `receiverId` can open
    * it; if empty, every node with the key.
    */
-  seal(packet: Buffer, senderId: string, key: GossipKey, receiverId = ''): Buffer {
+  seal(packet: Buffer, senderId: string, key: GossipKey, receiverId = '', isHandshake = false): Buffer {
     const bodyAt = headerBytes(senderId)
     const nowMs = this.#ports.monotonicMs()
     let senderKey = key.senderKeys.get(senderId, nowMs)
@@ -65,7 +81,9 @@ export class Sealing {
       senderKey = key.senderKey(this.#label.bytes, senderId, nowMs)
       key.senderKeys.set(senderId, senderKey, nowMs)
     }
-    writeStamp(packet, bodyAt + NONCE_BYTES, this.#ports.wallMs(), this.#counter++)
+    this.#session ??= Buffer.from(this.#ports.randomBytes(SESSION_BYTES)).readUIntBE(0, SESSION_BYTES)
+    const counter = isHandshake ? HANDSHAKE_COUNTER : ++this.#counter
+    writeStamp(packet, bodyAt + NONCE_BYTES, { session: this.#session, seconds: this.#seconds, counter })
     const sealed = Buffer.allocUnsafe(packet.length + TAG_BYTES)
     packet.copy(sealed, 0, 0, bodyAt)
     const nonce = this.#ports.randomBytes(NONCE_BYTES)
@@ -76,14 +94,8 @@ export class Sealing {
     return sealed
   }
 
-  /** The bytes of the messages, or the reason why not. `receiverId` must be the one used for sealing. */
-  open(
-    packet: Buffer,
-    bodyAt: number,
-    senderId: string,
-    isStream: boolean,
-    receiverId = '',
-  ): Uint8Array | SealFault {
+  /** Undefined if no key opens the packet. `receiverId` must be the one used for sealing. */
+  open(packet: Buffer, bodyAt: number, senderId: string, receiverId = ''): Unsealed | undefined {
     const nowMs = this.#ports.monotonicMs()
     const additionalData = this.#additionalData(packet, bodyAt, receiverId)
     const hint = keyHintOf(packet)
@@ -93,14 +105,28 @@ export class Sealing {
       const opened = unseal(packet, bodyAt, senderKey, additionalData)
       if (opened === undefined) continue
       key.senderKeys.set(senderId, senderKey, nowMs)
-      const guard = isStream ? this.#streams : this.#datagrams
-      const wallMs = this.#ports.wallMs()
-      const freshness = guard.judge(senderId, stampWallMs(opened), stampCounter(opened), wallMs, nowMs)
-      if (freshness !== 'fresh') return freshness
       key.openedCount++
-      return opened.subarray(STAMP_BYTES)
+      return { stamp: readStamp(opened, 0), body: opened.subarray(STAMP_BYTES), key }
     }
-    return 'sealed'
+    return undefined
+  }
+
+  /** A `fresh` packet is fresh only once. */
+  judge(senderId: string, stamp: Stamp, isStream: boolean): Freshness {
+    return this.#guard.judge(senderId, stamp, isStream, this.#ports.monotonicMs())
+  }
+
+  /** Learns the sender's clock from a handshake packet. False: it echoes no recent stamp of this process. */
+  acceptHandshake(senderId: string, { body, stamp }: Unsealed): boolean {
+    if (body.length !== HANDSHAKE_BYTES) return false
+    const echo = readStamp(body, 1)
+    if (echo.session !== this.#session || this.#seconds - echo.seconds > ECHO_AGE_SECONDS_MAX) return false
+    this.#guard.onProven(senderId, stamp, this.#ports.monotonicMs())
+    return true
+  }
+
+  get #seconds(): number {
+    return Math.floor((this.#ports.monotonicMs() - this.#startedMs) / 1000)
   }
 
   /** Cluster label, header and receiver id. The header contains its own length, so the parts cannot be confused. */
@@ -115,84 +141,18 @@ export class Sealing {
   }
 }
 
-export const WINDOW_COUNT = 1024
-/** How far a packet's time may differ from ours, in both directions: the clocks of a mesh must agree that well. */
-export const STALE_MS = 30_000
-/** The same for a sender with a window: its count alone shows what is new, and its clock may jump. */
-const JUMP_MS = 120_000
-/** A packet received now was stamped at most two minutes ahead (in whole seconds), so it is stale 151 s from now. */
-const WINDOW_LIFE_MS = JUMP_MS + STALE_MS + 1000
-
-type Freshness = 'fresh' | 'stale' | 'replayed'
-
-/**
- * Detects authentic packets that were recorded and sent again.
- *
- * This is the anti-replay window of IPsec (RFC 4303 3.4.3). Each sender counts its packets; the receiver stores the highest
- * count and one bit for each of the last 1,024. Older counts are refused. So are packets whose time is wrong: by more than
- * 30 s from a sender without a window, so that a window may be forgotten once all packets it has seen are stale; by more
- * than two minutes from a sender with a window, whose clock may have been set meanwhile. Only authentic packets get here,
- * so no outsider can fill the memory.
- */
-export class ReplayWindow {
-  #highest: number
-  readonly #bits: Uint32Array
-
-  constructor() {
-    this.#highest = -1
-    this.#bits = new Uint32Array(WINDOW_COUNT / 32)
-  }
-
-  /** False if the counter was accepted before or is below the window. */
-  accept(counter: number): boolean {
-    if (counter > this.#highest) {
-      this.#advance(counter)
-    } else if (this.#highest - counter >= WINDOW_COUNT) {
-      return false
-    }
-    const bit = counter % WINDOW_COUNT
-    const word = bit >>> 5
-    const mask = 1 << (bit & 31)
-    if ((this.#bits[word]! & mask) !== 0) return false
-    this.#bits[word]! |= mask
-    return true
-  }
-
-  #advance(counter: number): void {
-    if (counter - this.#highest >= WINDOW_COUNT) {
-      this.#bits.fill(0)
-    } else {
-      for (let passed = this.#highest + 1; passed <= counter; passed++) {
-        const bit = passed % WINDOW_COUNT
-        this.#bits[bit >>> 5]! &= ~(1 << (bit & 31))
-      }
-    }
-    this.#highest = counter
-  }
+export function isHandshake({ stamp }: Unsealed): boolean {
+  return stamp.counter === HANDSHAKE_COUNTER
 }
 
-export class ReplayGuard {
-  readonly #windows: Generations<ReplayWindow>
+export function isChallenge({ body }: Unsealed): boolean {
+  return body[0] === 1
+}
 
-  constructor(sendersCountMax: number) {
-    this.#windows = new Generations(WINDOW_LIFE_MS, sendersCountMax)
-  }
-
-  get sendersCount(): number {
-    return this.#windows.count
-  }
-
-  get sendersForgottenEarlyCount(): number {
-    return this.#windows.forgottenEarlyCount
-  }
-
-  judge(senderId: string, sentWallMs: number, counter: number, wallMs: number, nowMs: number): Freshness {
-    let window = this.#windows.get(senderId, nowMs)
-    if (Math.abs(wallMs - sentWallMs) > (window === undefined ? STALE_MS : JUMP_MS)) return 'stale'
-    if (window === undefined) {
-      window = new ReplayWindow()
-      this.#windows.set(senderId, window, nowMs)
-    }
-    return window.accept(counter) ? 'fresh' : 'replayed'
-  }
+/** The body of a handshake packet, with `frontBytes` of free space before it. */
+export function encodeHandshake(kind: 'challenge' | 'response', echo: Stamp, frontBytes: number): Buffer {
+  const packet = Buffer.alloc(frontBytes + HANDSHAKE_BYTES)
+  packet[frontBytes] = kind === 'challenge' ? 1 : 0
+  writeStamp(packet, frontBytes + 1, echo)
+  return packet
 }

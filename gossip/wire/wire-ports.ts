@@ -1,6 +1,7 @@
 /**
  * Wire ports [Data]: the hooks, limits and counters of the messenger. Every received packet increments exactly one counter,
- * either `packetsOpened` or a reason for dropping it, so the figures add up.
+ * `packetsOpened`, `handshakesReceived` or a reason for dropping it, so the figures add up, except for packets that wait for a
+ * handshake.
  */
 import type { MeshIdentity } from '../mesh-identity.ts'
 import type { Message, Sender } from '../messages.ts'
@@ -67,9 +68,12 @@ export interface MessengerCounters {
   datagramBytesReceived: number
   streamsReceived: number
   streamBytesReceived: number
-  /** Packets whose messages were delivered; together with `dropped` these are all received packets. */
+  /** Packets whose messages were delivered. */
   packetsOpened: number
   messagesReceived: number
+  /** Packets by which two processes learn each other's clocks (sealing.ts). Not included in the other counters of sent packets. */
+  handshakesReceived: number
+  handshakesSent: number
   readonly dropped: Record<DropReason, number>
   datagramsSent: number
   datagramBytesSent: number
@@ -92,6 +96,8 @@ export function freshCounters(): MessengerCounters {
     streamBytesReceived: 0,
     packetsOpened: 0,
     messagesReceived: 0,
+    handshakesReceived: 0,
+    handshakesSent: 0,
     dropped: {
       oversize: 0,
       magic: 0,

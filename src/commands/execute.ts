@@ -15,7 +15,7 @@ import type { NodeState } from '../session/node-state.ts'
 import type { Session } from '../session/session.ts'
 import { refusalOf } from './acl/permissions.ts'
 import type { Call } from './call.ts'
-import { ADMIN, MAY_WRITE, SKIP_MONITOR, SKIP_SLOWLOG } from './command.ts'
+import { ADMIN, MAY_WRITE, SKIP_MONITOR, SKIP_SLOWLOG, WRITE } from './command.ts'
 import type { CommandRow } from './command-row.ts'
 import { trackRead } from './connection/client-tracking.ts'
 import { removeExpiredFieldsOf } from './hashes/expired-fields.ts'
@@ -287,8 +287,11 @@ export class Executor {
     const effectsBefore = call.effects.count
     const versionBefore = call.space.hlc.last
     call.budget.reservedBytes = 0
+    const outer = call.space.running
+    call.space.running = (row.flags & WRITE) === 0 ? 'read' : 'write'
     this.replyLimit.isRunning = true
     row.handler(call)
+    call.space.running = outer
     this.replyLimit.isRunning = false
     if (this.#node.scripting.long !== null) this.#noteSuspended(effectsBefore, versionBefore)
     if (call.space.changes !== changesBefore) {

@@ -15,7 +15,7 @@ import type { NodeState } from '../session/node-state.ts'
 import { ownSession } from '../session/own-session.ts'
 import { replayLimits } from '../session/request-limits.ts'
 import { ByteReader } from '../store/byte-writer.ts'
-import { decide, type Incoming } from '../store/conflict-rule.ts'
+import { decide, type Incoming, supersedes } from '../store/conflict-rule.ts'
 import {
   EFFECT_EDIT,
   EFFECT_EXPIRE,
@@ -253,7 +253,7 @@ export class Replay {
     const hasMoment = verb === EFFECT_EXPIRE || (verb === EFFECT_REMOVE && this.#args.count === 2)
     if (hasMoment && (this.#args.length(1) !== 8 || !this.#isExpirySound(0))) return 'broken'
     if (verb === EFFECT_PUT && (this.#args.length(1) < HEAD_BYTES || !this.#isExpirySound(1))) return 'broken'
-    const ref = this.#peekLiving()
+    const ref = this.#peekLiving(verb)
     const keyState = this.#keyState
     keyState.take(ref, this.database, this.#args.bytes, this.keyStart, this.keyEnd)
     const { here, version, term } = keyState
@@ -328,14 +328,17 @@ export class Replay {
     )
   }
 
-  /** The key's entry, or 0. An entry that had expired when the effect was made counts as gone, as it did at the primary. */
-  #peekLiving(): number {
+  /**
+   * The key's entry, or 0. If a newer effect builds on no entry, and the one here has an expiry, then it had expired at the
+   * primary. No clock is needed to tell that.
+   */
+  #peekLiving(verb: number): number {
     const space = this.#space
     const ref = space.peek(this.database, this.#args.bytes, this.keyStart, this.keyEnd)
-    if (ref === 0 || this.#base !== 0) return ref
-    const expiryMs = space.entries.expiryOf(ref)
-    if (expiryMs === 0 || expiryMs > wallMsOf(this.version) || space.entries.versionOf(ref) >= this.version)
-      return ref
+    if (ref === 0 || this.#base !== 0 || INCOMING[verb] !== 'run') return ref
+    const { entries } = space
+    const isNewer = supersedes(this.version, this.term, entries.versionOf(ref), entries.termOf(ref))
+    if (entries.expiryOf(ref) === 0 || !isNewer) return ref
     space.vanish(ref, 'expired')
     return 0
   }

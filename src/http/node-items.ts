@@ -3,12 +3,14 @@
  * client would send, at the requested consistency level. A copy is applied like data from other owners, by the same conflict
  * rule, so an older copy changes nothing.
  */
+
 import { Buffer } from 'node:buffer'
 import { isSelectable } from '../commands/connection/connection.ts'
 import type { Node } from '../node/node.ts'
 import { writeRemoval, writeStringEntry } from '../replication/writes/entry-transfer.ts'
 import type { ApplyResult } from '../replication/writes/replica.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
+import { wallMsOf } from '../store/hybrid-logical-clock.ts'
 import { KeyState } from '../store/key-state.ts'
 import {
   badRequest,
@@ -54,6 +56,8 @@ export const BUSY = problem(503, 'BUSY', 'this node is running a long script')
 const NO_DATABASE = badRequest('ERR DB index is out of range')
 const ALONE = problem(409, 'NO_MESH', 'this node is a single node and accepts no copies')
 const FOREIGN = problem(409, 'VERSION_REFUSED', 'this node does not know that term')
+/** A copy comes from a client, which must not be able to move the mesh time far ahead. */
+const VERSION_LEAD_MS_MAX = 120_000
 const SKEWED = problem(409, 'VERSION_REFUSED', 'the version is too far ahead of the clock of this node')
 
 export class NodeItems {
@@ -130,7 +134,11 @@ export class NodeItems {
     // A copy with a term that no primary was granted would win against every later write.
     if (stamp.term > this.#copies.termOf(this.#node.space.groups.slotOf(key, 0, key.length))) return FOREIGN
     if (!isSelectable(database, this.#node.state.config)) return NO_DATABASE
-    const physical = this.#node.space.databaseMap[database]!
+    const { space, state } = this.#node
+    const wallMs = state.ports.wallMs()
+    if (wallMsOf(stamp.version) > Math.max(wallMs + VERSION_LEAD_MS_MAX, space.hlc.timeMs(wallMs)))
+      return SKEWED
+    const physical = space.databaseMap[database]!
     this.#bytes.clear()
     write(physical)
     const result = this.#copies.take(this.#bytes.copy())

@@ -15,7 +15,7 @@ const REASONS: Readonly<Record<string, string>> = {
   plain: 'not sealed, so from a node without a mesh-secret',
   label: 'from a mesh of another name, placement or key-groups',
   replayed: 'seen before: repeated by the network, or by an attacker',
-  stale: 'too old: delayed, or from a node whose clock is wrong',
+  stale: 'too old: delayed, or recorded and sent again',
   rate: 'above the limit for one sender',
   magic: 'not gossip packets',
   header: 'not gossip packets',

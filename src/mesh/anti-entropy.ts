@@ -79,7 +79,7 @@ export class MeshAntiEntropy {
     if (tombstones === null) return
     const isAnyBehind = this.#parts.isAnyBehind()
     tombstones.collect(
-      this.#parts.clock.wallMs(),
+      this.#parts.space.hlc.timeMs(this.#parts.clock.wallMs()),
       tombstones.limits.ageMsMin,
       TOMBSTONE_BUDGET_US,
       (slot, removedMs, hasExpired) =>

@@ -67,8 +67,8 @@ export class MeshBusy {
     parts.node.state.config.onChange('busy-timeout', () => this.onMembers())
     if (!isEdge) return
     parts.handlers.bind('busy-notice', (_from, { fields }) => {
-      const [id, birth, wallMs] = fields as [string, number, number]
-      this.#onNotice({ id, birth, wallMs })
+      const [id, birth, sentMs] = fields as [string, number, number]
+      this.#onNotice({ id, birth, sentMs })
     })
   }
 
@@ -107,7 +107,7 @@ export class MeshBusy {
       this.#isNoticeDue = false
       if (!node.state.pause.isOn || clock.monotonicMs() - this.clock.tickDueMs > limitMs) return
       this.#notifiedMs += NOTICE_INTERVAL_MS
-      const notice = encodeBusyNotice({ id: settings.id, birth, wallMs: Math.floor(clock.wallMs()) })
+      const notice = encodeBusyNotice({ id: settings.id, birth, sentMs: Math.floor(clock.monotonicMs()) })
       for (const { address } of leftOut) datagrams.send(address, notice)
       this.#notifySoon()
     })

@@ -8,7 +8,7 @@ import { errorReply } from '../routing/forwarding/refusals.ts'
 import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
 import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { Session } from '../session/session.ts'
-import { wallMsOf } from '../store/hybrid-logical-clock.ts'
+import { isPossibleVersion, wallMsOf } from '../store/hybrid-logical-clock.ts'
 import type { MeshParts } from './parts.ts'
 
 /** A client's request that changes a catalog. */
@@ -30,6 +30,8 @@ const [WAIT_MS, LOOK_MS] = [3000, 100]
 
 /** All scripts together may be longer than a frame of an edge node may be (edge/edge-policy.ts). */
 const EDGE_FRAME_BYTES = 2 ** 20
+/** How far the version of a node with only an edge key may be ahead of the mesh time, which it gets from the data nodes. */
+const EDGE_LEAD_MS_MAX = 120_000
 
 export class MeshCatalogs {
   readonly #parts: MeshParts
@@ -49,10 +51,13 @@ export class MeshCatalogs {
   }
 
   add(catalog: Catalog, ports: Omit<CatalogSyncPorts, 'peers' | 'handlers'>): void {
-    const { handlers, pool: peers } = this.#parts
-    const isTooNew = (version: number): boolean =>
-      wallMsOf(version) >
-      this.#parts.clock.wallMs() + this.#parts.replication.writes.replica.limits.driftMsMax
+    const { clock, handlers, meshTime, pool: peers } = this.#parts
+    catalog.meshTimeMs = () => meshTime.nowMs()
+    const isTooNew = (version: number, isTrusted: boolean): boolean => {
+      if (isTrusted) return !isPossibleVersion(version)
+      const latestMs = (meshTime.nowMs() ?? clock.wallMs()) + EDGE_LEAD_MS_MAX
+      return wallMsOf(version) > Math.max(latestMs, wallMsOf(catalog.lastVersion) + 1)
+    }
     const frameBytes = this.#parts.settings.isEdge ? EDGE_FRAME_BYTES : Number.POSITIVE_INFINITY
     this.#syncs.set(catalog, new CatalogSync(catalog, { ...ports, frameBytes, peers, handlers, isTooNew }))
   }

@@ -237,13 +237,13 @@ export class MeshDisk implements OutputGate {
 
   /** An operator has given up the data of this node. False: the roll call does not wait for it. */
   #release(id: string): boolean {
-    const { clock, rollCall } = this.#parts
+    const { clock, meshTime, rollCall } = this.#parts
     const holder = [...rollCall.holders, ...(this.#roll?.holders ?? [])].find((one) => one.id === id)
     if (holder === undefined) return false
     const life = {
       id,
       birth: holder.birth,
-      removedWallMs: clock.wallMs(),
+      removedWallMs: meshTime.nowMs() ?? clock.wallMs(),
       address: '',
       hasLeft: false,
     } as const

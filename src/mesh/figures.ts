@@ -45,6 +45,7 @@ export function figuresOf(mesh: MeshNode, status: MeshInterface): readonly Figur
         ],
       ),
     ['mesh_awareness', snapshot.awarenessScore, metrics.awareness],
+    ['mesh_clock_skew_seconds', mesh.clockReports.skewMs / 1000, metrics.clock_skew_seconds],
     ['loop_lag_ms', Math.round(pressure.lagMs)],
     ['loop_lag_ms_max', Math.round(pressure.lagMsMax)],
     ['loop_late_cycles', pressure.counters.lateCycles],

@@ -1,6 +1,7 @@
 /**
  * Mesh links [Rule]: creates the pool of links of a node, and tells the parts of the node when a link comes up or ends.
  */
+
 import { HEARD_WHILE_IDLE_MS } from '../scheduling/idle-mode.ts'
 import type { Zlib } from '../transport/compression.ts'
 import type { MeshCheck } from '../transport/link-ports.ts'
@@ -8,6 +9,7 @@ import { Pool } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
 import type { MeshPorts, Wires } from '../transport/wires.ts'
 import type { MeshBusy } from './busy.ts'
+import type { ClockReports } from './clock-reports.ts'
 import type { MeshDatagrams } from './datagrams.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeNode, EdgeParts } from './edge/edge-node.ts'
@@ -18,6 +20,7 @@ import type { MeshPubsub } from './pubsub.ts'
 interface LinkParts extends EdgeParts {
   readonly busAddress: string
   readonly busy: MeshBusy
+  readonly clockReports: ClockReports
   readonly datagrams: MeshDatagrams
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks
@@ -61,6 +64,7 @@ export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires, zlib: 
 function linkEvents(mesh: LinkParts): PoolEvents {
   return {
     onLinkUp: (peerId, link) => {
+      mesh.clockReports.onLinkUp(peerId)
       // Scripts first: an edge node serves as soon as it has the member list.
       mesh.scripts.onLinkUp(peerId, link.peer.isEdge)
       mesh.observers.onLinkUp(peerId, link.peer.isEdge === true)
@@ -70,7 +74,7 @@ function linkEvents(mesh: LinkParts): PoolEvents {
       }
       mesh.datagrams.onLinkUp(link)
       mesh.routing.requests.inDoubt.onLinkUp(peerId)
-      mesh.replication.past.onBirth(peerId, link.peer.birth)
+      mesh.replication.past.onLinkUp(peerId, link.peer.birth)
       mesh.peerStatuses.onLinkUp(peerId, mesh.clock.monotonicMs())
       mesh.onMembers(false)
       mesh.replication.hints.onPeerUp(peerId)
@@ -80,6 +84,7 @@ function linkEvents(mesh: LinkParts): PoolEvents {
     },
     onLinkReplaced: (_peerId, link) => link.peer.isEdge && mesh.edgeLinks.onLinkReplaced(link),
     onLinkDown: (peerId, isLost) => {
+      mesh.clockReports.onLinkDown(peerId)
       mesh.observers.onLinkDown(peerId)
       if (mesh.edgeLinks.has(peerId)) {
         mesh.edgeLinks.onLinkDown(peerId)

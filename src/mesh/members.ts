@@ -48,6 +48,7 @@ export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
 /** The pool and replication are created after the members, and are not read before gossip starts. */
 export interface MembersParts {
   readonly datagrams: { readonly gossipKeys: Uint8Array[]; readonly send: GossipPorts['sendDatagram'] }
+  readonly meshTime: { nowMs(): number | undefined }
   readonly node: Node
   readonly settings: MeshSettings
   readonly busAddress: Address
@@ -137,6 +138,7 @@ export class MeshMembers {
       },
       {
         ...ports,
+        sharedTimeMs: () => parts.meshTime.nowMs(),
         sendDatagram: parts.datagrams.send,
         sendStream: (to, bytes) => {
           // Copy the bytes: all packers share one buffer, and the frame header is packed before the body is read.

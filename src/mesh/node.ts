@@ -34,6 +34,7 @@ import type { Wires } from '../transport/wires.ts'
 import { type BusyPort, MeshBusy } from './busy.ts'
 import { MeshCatalogs } from './catalogs.ts'
 import { ChangedKeys } from './changed-keys.ts'
+import { ClockReports } from './clock-reports.ts'
 import { MeshDatagrams } from './datagrams.ts'
 import { MeshDirectives } from './directives.ts'
 import { MeshDisk } from './disk.ts'
@@ -46,6 +47,7 @@ import { makePool } from './links.ts'
 import { Management } from './management/management.ts'
 import { UdpProbes } from './management/udp-probes.ts'
 import { type MembersPorts, MeshMembers } from './members.ts'
+import { MeshTime } from './mesh-time.ts'
 import { MeshObservers } from './observers.ts'
 import { OtherMeshes } from './other-meshes.ts'
 import { isAwaited, isCalm, type MeshParts, roleEvents } from './parts.ts'
@@ -113,6 +115,8 @@ export class MeshNode implements MeshParts {
   /** Undefined without a disk. */
   readonly disk: MeshDisk | undefined
   readonly clock: MeshClock
+  readonly meshTime: MeshTime
+  readonly clockReports: ClockReports
   readonly handlers = new Verbs()
   readonly tombstones: Tombstones
   readonly soon: MeshNodePorts['soon']
@@ -133,6 +137,8 @@ export class MeshNode implements MeshParts {
     const { monotonicMs, wallMs } = ports
     const after = node.state.pause.timers('data', ports.after)
     this.clock = { after, monotonicMs, wallMs, pausableMs: () => this.busy.clock.nowMs() }
+    this.meshTime = new MeshTime(this.clock, node.space.hlc)
+    this.clockReports = new ClockReports(this)
     this.tombstones = new Tombstones(node.space, () => monotonicMs() * 1000)
     this.tombstones.keepsExpired = true
     this.tombstones.limits.ageMsMin = node.state.config.number('tombstones-min-age') * 1000
@@ -188,6 +194,7 @@ export class MeshNode implements MeshParts {
     // With a disk, the log is the route.
     if (this.disk === undefined) effects.route = tracer ?? this.batches
     effects.onSeveral = (before) => atomic.marker.onCommand(before)
+    this.node.space.expiryClock = this.clockReports
     eviction.elsewhere = this.eviction
     scripting.peers = this.scripts
     state.replicas = this.replicaWaits
@@ -286,6 +293,7 @@ export class MeshNode implements MeshParts {
     if (this.node.state.pause.isOn) return this.pool.flush()
     if (this.node.state.idleMode.isOn) this.#lookWhileIdle()
     this.pool.context.expectFlush()
+    this.clockReports.reportStep()
     this.disk?.disk.log.flush()
     this.forwards.flush()
     this.eviction.flush()
@@ -317,6 +325,7 @@ export class MeshNode implements MeshParts {
     this.edge?.look()
     this.edgeLinks.onTick(nowMs)
     this.routing.onTick(nowMs)
+    this.clockReports.onTick(nowMs)
     this.pool.onTick(nowMs)
     // Keep a link to every live peer: a broken link is the fastest sign of a failure.
     for (const { id, isAlive, isLinkUp } of this.peerStatuses.all()) {
@@ -475,6 +484,7 @@ export class MeshNode implements MeshParts {
       onEpoch: () => this.members.onAgreed(),
       onRecovered: (slots) => {
         const { placementSwitch } = this.replication
+        this.meshTime.start()
         this.disk?.onRecovered()
         this.routing.requests.fencing.onRecovered(slots)
         this.replication.orphans.onRecovered()

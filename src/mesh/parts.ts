@@ -2,6 +2,7 @@
  * Mesh parts [Rule]: the parts of a mesh node, as they see each other (node.ts creates them, and passes itself), and what
  * concerns many of them at once: roles that change, and whether the mesh has any work for this node.
  */
+
 import type { Membership } from '../../gossip/index.ts'
 import type { Node } from '../node/node.ts'
 import type { RoleEvents, SlotRoles } from '../replication/ownership/slot-roles.ts'
@@ -14,6 +15,7 @@ import type { Pool } from '../transport/pool.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
 import type { MeshEviction } from './eviction.ts'
 import type { MeshMembers } from './members.ts'
+import type { MeshTime } from './mesh-time.ts'
 import type { MeshReplication } from './replication.ts'
 import type { MeshRouting } from './routing.ts'
 import type { MeshSettings } from './settings.ts'
@@ -35,6 +37,7 @@ export interface MeshParts {
   readonly forwards: Forwards
   readonly isReady: boolean
   readonly clock: MeshClock
+  readonly meshTime: MeshTime
   /** Requests a flush at the end of this round of the event loop. It may be called without its object. */
   wake(): void
   /** Calls `run` when this round of the event loop has ended. */

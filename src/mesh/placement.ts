@@ -286,7 +286,7 @@ export class MeshPlacement {
   get #finds(): Finds | undefined {
     const [last, ...examples] = this.#parts.members.setting(ONE_PRIMARY)?.split('|') ?? []
     const lastMs = Number(last)
-    if (!(this.#parts.clock.wallMs() - lastMs < REMEMBERED_MS)) return undefined
+    if (!((this.#parts.meshTime.nowMs() ?? lastMs) - lastMs < REMEMBERED_MS)) return undefined
     return { lastMs, examples: examples.map((example) => example.split(',')) }
   }
 
@@ -302,9 +302,9 @@ export class MeshPlacement {
     const { clock, membership } = this.#parts
     const { examples = [], lastMs = 0 } = this.#finds ?? {}
     const isNews = examples.length < EXAMPLES_MAX && examples.every(([name]) => name !== example[0])
-    const wallMs = Math.floor(clock.wallMs())
-    const value = [wallMs, ...examples, ...(isNews ? [example] : [])].join('|').slice(0, 256)
-    const isNeeded = isNews || wallMs - lastMs >= LONG_REST_MS
+    const timeMs = this.#parts.meshTime.nowMs() ?? Math.floor(clock.wallMs())
+    const value = [timeMs, ...examples, ...(isNews ? [example] : [])].join('|').slice(0, 256)
+    const isNeeded = isNews || timeMs - lastMs >= LONG_REST_MS
     if (isNeeded && !membership.life.agreement.set(ONE_PRIMARY, value)) return
     this.#found = undefined
     this.#restsUntilMs = nowMs + (++this.#findCount < SHORT_RESTS ? SHORT_REST_MS : LONG_REST_MS)

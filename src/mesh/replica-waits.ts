@@ -41,9 +41,10 @@ export class ReplicaWaits implements ReplicaCounter {
   readonly #parts: MeshParts
   readonly #primaries: Primaries
   readonly #waits = new Map<Session, Wait>()
-  /** When each client last sent WAIT, and when the primaries last changed, by the wall clock. */
-  readonly #waitedMs = new WeakMap<Session, number>()
-  #changedMs = 0
+  /** Clients whose last WAIT has ended after the last change of primaries. */
+  #waitedSinceChange = new WeakSet<Session>()
+  /** Clients up to this id have connected before that change. */
+  #lastIdBeforeChange = 0
   #isTicking = false
   /** Every write asks for it, and a count walks all slot ranges. */
   #inStep = { countedMs: -NEVER, count: 0 }
@@ -75,7 +76,8 @@ export class ReplicaWaits implements ReplicaCounter {
   }
 
   onPrimariesChanged(): void {
-    this.#changedMs = this.#parts.clock.wallMs()
+    this.#waitedSinceChange = new WeakSet()
+    this.#lastIdBeforeChange = this.#parts.node.state.clients.latestId
   }
 
   countNow(): number {
@@ -145,8 +147,8 @@ export class ReplicaWaits implements ReplicaCounter {
     const { session } = wait
     if (this.#waits.get(session) !== wait) return
     // No quorum had such a write, so the new primary may lack it.
-    const sinceMs = this.#waitedMs.get(session) ?? session.createdMs
-    if (session.writeLevel === 'one' && this.#changedMs > sinceMs) return this.#end(wait)
+    const hasSeenChange = session.id <= this.#lastIdBeforeChange && !this.#waitedSinceChange.has(session)
+    if (session.writeLevel === 'one' && hasSeenChange) return this.#end(wait)
     const hasGrown = count > wait.count
     if (hasGrown) wait.count = count
     if (wait.count >= wait.wanted) this.#end(wait)
@@ -156,7 +158,7 @@ export class ReplicaWaits implements ReplicaCounter {
 
   #end({ count, isSynced, place, session }: Wait, error?: Buffer): void {
     this.#waits.delete(session)
-    this.#waitedMs.set(session, this.#parts.clock.wallMs())
+    this.#waitedSinceChange.add(session)
     const reply = isSynced
       ? `*2\r\n:${Math.min(count, 1)}\r\n:${Math.max(count - 1, 0)}\r\n`
       : `:${count}\r\n`

@@ -211,13 +211,14 @@ export class RollCall {
 
   /** All former lives are over. Their removal records keep out a node that was frozen, and still takes itself for a member. */
   #found(rolls: ReadonlyMap<string, Roll | null>): void {
-    const { clock, membership, replication } = this.#parts
+    const { clock, membership, meshTime, replication } = this.#parts
+    const removedWallMs = meshTime.nowMs() ?? clock.wallMs()
     const { ended, holders } = this.#attendance!
     const removals = new Map(ended)
     for (const { address, birth, id } of holders) {
       const isOver = birth < (membership.life.swim.get(id)?.record.birth ?? 0)
       if (isOver && birth > (removals.get(id)?.birth ?? -1))
-        removals.set(id, { id, address, birth, hasLeft: false, removedWallMs: clock.wallMs() })
+        removals.set(id, { id, address, birth, hasLeft: false, removedWallMs })
     }
     const own = this.#ports.roll()!.holders
     for (const holder of own)

@@ -18,6 +18,7 @@ export const metrics = {
     label: 'state',
     help: 'Slots of this node. acting: it is their primary; unsettled: it is their primary and recovers them; missing: importing; handing_over: migrating.',
   },
+  clock_skew_seconds: { help: 'The wall clock of this node minus the median of the data nodes.' },
   heartbeats_total: {
     label: 'result',
     help: 'Heartbeats to and from other nodes; missed: they did not arrive in time.',

@@ -24,8 +24,8 @@ export interface CatalogSyncPorts {
   readonly frameBytes?: number
   /** True if the name belongs to the source. */
   isValid(entry: CatalogEntry): boolean
-  /** True if a version lies too far in the future: no later change could replace it. */
-  isTooNew?(version: number): boolean
+  /** True if a version lies too far in the future: it would leave no room for later changes. */
+  isTooNew?(version: number, isTrusted: boolean): boolean
   /** Called when all entries of a frame are merged, if they have changed the catalog. */
   onMerged?(): void
   /** Called after each frame that was taken. With it, a new link carries a frame also if the catalog is empty. */
@@ -103,7 +103,8 @@ export class CatalogSync {
     const entries = decodeEntries(body)
     if (!entries?.every(this.#ports.isValid)) return from.fail(correlation, 'malformed catalog entries')
     const newest = entries.reduce((most, { version }) => Math.max(most, version), fields[0] as number)
-    if (this.#ports.isTooNew?.(newest)) return from.fail(correlation, 'a version is far ahead of the clock')
+    if (this.#ports.isTooNew?.(newest, from.peer.edgeUser === undefined))
+      return from.fail(correlation, 'a version is far ahead of the clock')
     if (from.peer.edgeUser !== undefined && !this.#mayMake(from.peer.id, entries, fields[0] as number))
       return from.fail(correlation, 'the user of this edge key may not make this change')
     const { changeCount } = catalog

@@ -49,6 +49,8 @@ export class Catalog {
   clearCount = 0
   /** For the disk. */
   onChanged: () => void = () => {}
+  /** The mesh time, which takes the place of the wall time in versions; undefined while it is not known. */
+  meshTimeMs: () => number | undefined = () => undefined
   /** Equal digests: equal entries. */
   digest = 0
   readonly #entries = new Map<string, StoredEntry>()
@@ -74,13 +76,13 @@ export class Catalog {
 
   /** A change by a client of this node. Returns the entry for the other nodes. */
   put(name: string, source: string | null, nowMs: number, contents?: LibraryContents): CatalogEntry {
-    const entry = { name, source, contents, version: this.#clock.next(nowMs, 0) }
+    const entry = { name, source, contents, version: this.#nextVersion(nowMs) }
     this.#store(entry)
     return entry
   }
 
   flush(nowMs: number): void {
-    this.mergeFlush(this.#clock.next(nowMs, 0))
+    this.mergeFlush(this.#nextVersion(nowMs))
   }
 
   /** Removes all entries without a trace, as a restart does. */
@@ -118,6 +120,15 @@ export class Catalog {
     }
     this.#observer.onFlushed?.()
     this.onChanged()
+  }
+
+  /** The highest version that this catalog has made or seen. */
+  get lastVersion(): number {
+    return this.#clock.last
+  }
+
+  #nextVersion(wallMs: number): number {
+    return this.#clock.next(this.meshTimeMs() ?? wallMs, 0)
   }
 
   #store({ contents, name, source, version }: CatalogEntry): void {

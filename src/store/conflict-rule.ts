@@ -37,7 +37,7 @@ export const RECONCILIATION: Readonly<Record<Incoming, Readonly<Record<Here, Dec
     entry: ['ahead', 'done', 'apply', 'apply'],
     tombstone: ['ahead', 'done', 'apply', 'apply'],
   },
-  // Same version, but removed elsewhere: the entry expired on another owner's clock. The removal wins and stays.
+  // Same version, but removed elsewhere: the entry has expired at another owner. The removal wins and stays.
   remove: {
     nothing: ['ahead', 'done', 'apply', 'apply'],
     entry: ['ahead', 'apply', 'apply', 'apply'],

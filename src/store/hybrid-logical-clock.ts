@@ -1,31 +1,63 @@
 /**
- * Hybrid logical clock [Rule + one number of state]: versions that are close to wall time, never repeat and never go
- * back. One version is a float64 integer: (wallMs - epoch 2024) * 4096 + counter, safe until 2093. Ties between nodes are
- * broken by the term that is stored beside the version.
+ * Hybrid logical clock: versions that are close to the current time, never repeat and never go back. A version is a float64
+ * integer: (milliseconds since 2024) * 4096 + counter. Ties between nodes are broken by the term stored beside the version.
+ *
+ * In a mesh the physical part is the mesh time (docs/inside/clocks.md), which no step of a wall clock moves. Commands already
+ * have the wall time at hand, so it is used while it lies in a short window after the mesh time of the last tick.
  */
-const EPOCH_MS = Date.UTC(2024, 0, 1)
+export const EPOCH_MS = Date.UTC(2024, 0, 1)
 const COUNTER_RANGE = 4096
+
+/** Versions stop being safe integers in 2093. A clock beyond this time counts as this time, and the counter does the rest. */
+export const PHYSICAL_MS_MAX = Date.UTC(2090, 0, 1)
+const VERSION_MAX = (Date.UTC(2092, 0, 1) - EPOCH_MS) * COUNTER_RANGE
+
+/** How far a version may be ahead of the mesh time. Longer than the interval between the ticks of an idle node. */
+export const WINDOW_MS = 1500
 
 export class Hlc {
   last = 0
+  #earliestMs = EPOCH_MS
+  #latestMs = PHYSICAL_MS_MAX
 
   /** A version above every one returned or observed before, and above `floor`. */
   next(wallMs: number, floor: number): number {
-    this.last = Math.max(this.last + 1, floor + 1, (wallMs - EPOCH_MS) * COUNTER_RANGE)
+    const physicalMs = Math.min(Math.max(wallMs, this.#earliestMs), this.#latestMs)
+    this.last = Math.max(this.last + 1, floor + 1, (physicalMs - EPOCH_MS) * COUNTER_RANGE)
     return this.last
   }
 
   /** The same for the path of a command: no number is passed, which V8 would allocate if it does not inline the call. */
   stamp(change: { readonly nowMs: number; readonly baseVersion: number; newVersion: number }): void {
-    this.last = Math.max(this.last + 1, change.baseVersion + 1, (change.nowMs - EPOCH_MS) * COUNTER_RANGE)
+    let physicalMs = change.nowMs
+    if (physicalMs < this.#earliestMs) physicalMs = this.#earliestMs
+    else if (physicalMs > this.#latestMs) physicalMs = this.#latestMs
+    this.last = Math.max(this.last + 1, change.baseVersion + 1, (physicalMs - EPOCH_MS) * COUNTER_RANGE)
     change.newVersion = this.last
   }
 
   observe(version: number): void {
     if (version > this.last) this.last = version
   }
+
+  /** Ties new versions to the mesh time, until the next call. */
+  follow(meshTimeMs: number): void {
+    this.#earliestMs = Math.min(meshTimeMs, PHYSICAL_MS_MAX)
+    this.#latestMs = Math.min(meshTimeMs + WINDOW_MS, PHYSICAL_MS_MAX)
+  }
+
+  /** The current time on the scale of versions. Ages of versions and tombstones are measured against it, never against wall time. */
+  timeMs(wallMs: number): number {
+    return Math.max(Math.min(Math.max(wallMs, this.#earliestMs), this.#latestMs), wallMsOf(this.last))
+  }
 }
 
+/** The physical part of a version. */
 export function wallMsOf(version: number): number {
   return Math.floor(version / COUNTER_RANGE) + EPOCH_MS
+}
+
+/** False for a version that no clock can have produced. Observing it would leave no room for later ones. */
+export function isPossibleVersion(version: number): boolean {
+  return version <= VERSION_MAX
 }

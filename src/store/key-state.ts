@@ -61,6 +61,12 @@ export class KeyState {
     return isThis && this.#space.entries.expiryOf(this.ref) !== 0
   }
 
+  /** True if the key, which was looked up last, has the tombstone of an expiry. */
+  isExpiredTombstone(database: number, key: Uint8Array, start: number, end: number): boolean {
+    const tombstones = this.#space.tombstones!
+    return this.here === 'tombstone' && tombstones.hasExpired(tombstones.find(database, key, start, end))
+  }
+
   /** True if this version is older than the local one or flushed. If `isOlderThan` is false too, both are the same. */
   isNewerThan(version: number, term: number): boolean {
     return version <= this.flushed || supersedes(this.version, this.term, version, term)

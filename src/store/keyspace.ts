@@ -30,6 +30,14 @@ import type { Tombstones } from './tombstones.ts'
 /** Per-slot arrays: table heads (twice, to grow), digest, expiry count and bound, term. */
 const FIXED_BYTES = SLOT_COUNT * (2 * 16 + 8 + 4 + 8 + 4)
 
+/** In a mesh: the clock by which this node may remove the expired keys of a slot (mesh/clock-reports.ts). */
+export interface ExpiryClock {
+  /** The wall time of the slot's acting primary; minus infinity while there is none. `wallMs`: that of this node. */
+  timeIn(slot: number, wallMs: number, isCommand: boolean): number
+  /** An upper bound of `timeIn` over all slots. */
+  latestMs(wallMs: number): number
+}
+
 export class Keyspace {
   readonly entries: Entries
   readonly index: HashIndex
@@ -85,6 +93,10 @@ export class Keyspace {
   isExpirySuspended = false
   /** True while a read runs during CLIENT PAUSE: it does not see expired entries, but leaves them in place. */
   keepsExpired = false
+  /** Null outside a mesh: keys expire by `nowMs`. */
+  expiryClock: ExpiryClock | null = null
+  /** The kind of the command that is running. */
+  running: 'nothing' | 'read' | 'write' = 'nothing'
   /** Measures the removal of a large value that has expired. A small one takes no time that a client would notice. */
   expiryTimer: { start(): void; stop(): void } | null = null
   /** The entry that was found or created last, or 0, with the slot and the hash of its key. It is always in the index. */
@@ -128,11 +140,24 @@ export class Keyspace {
     if (ref === 0) return 0
     const expiry = this.arena.f64[ref >>> SEGMENT_SHIFT]![((ref & SEGMENT_MASK) << 1) + 1]!
     if (expiry === 0 || expiry > this.nowMs || !this.isPast(expiry)) return ref
+    // As in Redis, a replica hides the key from its clients by its own clock, but only the primary's clock removes it.
+    if (!this.hasExpired(this.#foundSlot, expiry)) return this.running === 'read' ? 0 : ref
     if (!this.keepsExpired) this.vanish(ref, 'expired')
     return 0
   }
 
-  /** True if a key or field with this expiry (0: none) has ended. */
+  /** The time up to which keys of the slot may be removed as expired, or be reported to other nodes as expired. */
+  expiryTimeIn(slot: number): number {
+    if (this.expiryClock === null) return this.nowMs
+    return this.expiryClock.timeIn(slot, this.nowMs, this.running !== 'nothing')
+  }
+
+  /** True if a key of this slot with this expiry (0: none) has ended by the clocks of both this node and the primary. */
+  hasExpired(slot: number, expiryMs: number): boolean {
+    return this.isPast(expiryMs) && expiryMs <= this.expiryTimeIn(slot)
+  }
+
+  /** True if a key or field with this expiry (0: none) has ended by the clock of this node. */
   isPast(expiryMs: number): boolean {
     return expiryMs !== 0 && expiryMs <= this.nowMs && !this.ignoresExpiry && !this.isExpirySuspended
   }

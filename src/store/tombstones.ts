@@ -115,7 +115,7 @@ export class Tombstones {
     return this.entries.expiryOf(ref)
   }
 
-  /** A removal happens at the time of its version, an expiry later. */
+  /** A removal happens at the time of its version, an expiry later (`expiryTimeOf`). Both are mesh times. */
   hasExpired(ref: number): boolean {
     return this.removedMsOf(ref) > wallMsOf(this.entries.versionOf(ref))
   }
@@ -160,7 +160,8 @@ export class Tombstones {
     space.hlc.stamp(space)
     space.newTerm = space.terms[this.#groups.slotOf(key, start, end)]!
     const expiredMs = hasExpired ? wallMsOf(space.newVersion) + REPLICATED_MS : 0
-    this.addTombstone(database, key, start, end, space.newVersion, space.newTerm, expiredMs || space.nowMs)
+    const removedMs = expiredMs || wallMsOf(space.newVersion)
+    this.addTombstone(database, key, start, end, space.newVersion, space.newTerm, removedMs)
     return expiredMs
   }
 
@@ -210,7 +211,7 @@ export class Tombstones {
     if (isExpired && !this.keepsExpired) return
     const version = isExpired ? own : space.newVersion
     const term = isExpired ? entries.termOf(ref) : space.newTerm
-    const removedMs = isExpired ? entries.expiryOf(ref) : wallMsOf(version)
+    const removedMs = isExpired ? expiryTimeOf(space, version) : wallMsOf(version)
     const start = entries.keyStart(ref)
     const end = start + entries.keyLength(ref)
     this.addTombstone(entries.databaseOf(ref), entries.keyBuffer(ref), start, end, version, term, removedMs)
@@ -420,6 +421,17 @@ export class Tombstones {
   #words(ref: number): Uint32Array {
     return this.arena.u32[ref >>> SEGMENT_SHIFT]!
   }
+}
+
+/**
+ * The time for the tombstone of an entry with this version that expires now. The expiry of the entry would not do: it is a wall
+ * time, and may be far from the mesh time by which tombstones age, or even before the version.
+ */
+export function expiryTimeOf(
+  { hlc, nowMs }: Pick<ChangingKeyspace, 'hlc' | 'nowMs'>,
+  version: number,
+): number {
+  return Math.max(Math.floor(hlc.timeMs(nowMs)), wallMsOf(version) + 1)
 }
 
 function at(ref: number, word: number): number {

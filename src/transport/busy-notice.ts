@@ -3,7 +3,7 @@
  * replies to no peer, and its peers would take it for dead. So a separate thread (busy-thread.ts) tells the peers that the
  * node is busy. A notice is sealed like every datagram (sealed-datagram.ts), and peers ignore a replayed notice.
  *
- *   u32 magic | f64 wall ms | f64 birth | u8 length | id
+ *   u32 magic | f64 sent ms | f64 birth | u8 length | id
  */
 import { Buffer } from 'node:buffer'
 import { isCount } from '../../gossip/index.ts'
@@ -15,7 +15,8 @@ export interface BusyNotice {
   readonly id: string
   /** When the node's process started: tells a restarted node from its former process. */
   readonly birth: number
-  readonly wallMs: number
+  /** Of a monotonic clock of the sender: it only orders the notices of one process. */
+  readonly sentMs: number
 }
 
 /** Which peers the thread notifies while this node is busy, and for how long. */
@@ -31,11 +32,11 @@ const MAGIC = 0x48434d42
 const ID_AT = 21
 
 /** The thread gets this function as text, so it may use nothing but its arguments and JavaScript built-ins. */
-export function encodeBusyNotice({ id, birth, wallMs }: BusyNotice): Uint8Array {
+export function encodeBusyNotice({ id, birth, sentMs }: BusyNotice): Uint8Array {
   const notice = new Uint8Array(21 + id.length)
   const view = new DataView(notice.buffer)
   view.setUint32(0, 0x48434d42)
-  view.setFloat64(4, wallMs)
+  view.setFloat64(4, sentMs)
   view.setFloat64(12, birth)
   view.setUint8(20, id.length)
   for (let at = 0; at < id.length; at++) notice[21 + at] = id.charCodeAt(at)
@@ -47,8 +48,8 @@ export function decodeBusyNotice(bytes: Uint8Array): BusyNotice | undefined {
   if (bytes[ID_AT - 1] !== bytes.length - ID_AT) return undefined
   const notice = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (notice.readUInt32BE(0) !== MAGIC) return undefined
-  const [wallMs, birth] = [Math.floor(notice.readDoubleBE(4)), notice.readDoubleBE(12)]
-  return isCount(wallMs) ? { wallMs, birth, id: notice.toString('latin1', ID_AT) } : undefined
+  const [sentMs, birth] = [Math.floor(notice.readDoubleBE(4)), notice.readDoubleBE(12)]
+  return isCount(sentMs) ? { sentMs, birth, id: notice.toString('latin1', ID_AT) } : undefined
 }
 
 /** Notices come every 200 ms; one or two may be lost. */
@@ -56,7 +57,7 @@ export const NOTICE_MS = 700
 
 interface Heard {
   readonly birth: number
-  readonly wallMs: number
+  readonly sentMs: number
   readonly untilMs: number
 }
 
@@ -70,13 +71,13 @@ export class BusyPeers {
   readonly #byId = new Map<string, Heard>()
 
   /** False: the notice is not later than one received before. */
-  onNotice({ birth, id, wallMs }: BusyNotice, nowMs: number): boolean {
+  onNotice({ birth, id, sentMs }: BusyNotice, nowMs: number): boolean {
     const last = this.#byId.get(id)
-    if (last !== undefined && (birth < last.birth || (birth === last.birth && wallMs <= last.wallMs))) {
+    if (last !== undefined && (birth < last.birth || (birth === last.birth && sentMs <= last.sentMs))) {
       this.counters.noticesRefused++
       return false
     }
-    this.#byId.set(id, { birth, wallMs, untilMs: nowMs + NOTICE_MS })
+    this.#byId.set(id, { birth, sentMs, untilMs: nowMs + NOTICE_MS })
     return true
   }
 

@@ -142,7 +142,7 @@ function speak(load: NodeJS.Require, encode: typeof encodeBusyNotice, seal: type
       look(restMs)
     }
     if (!isHeldUp() || lookedMs - sinceMs > plan.limitMs || Atomics.load(beats, 2) === 1) return
-    const notice = encode({ id, birth: plan.birth, wallMs: Date.now() })
+    const notice = encode({ id, birth: plan.birth, sentMs: lookedMs })
     for (const { host, key, port } of plan.peers) {
       const bytes = key === undefined ? notice : seal(notice, key, crypto.randomBytes(16), crypto)
       socketFor(host).send(bytes, port, host, () => {})

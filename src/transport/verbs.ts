@@ -627,6 +627,18 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: { fields: [isOneOf('member', 'seeking', 'calling')], bodyBytesMax },
   },
+  /**
+   * mesh/clock-reports.ts: the sender's wall time, its mesh time (0: unknown), and how far the receiver's wall clock is ahead of
+   * its own. Body: the slots for which it is the acting primary.
+   */
+  clock: {
+    ...notice,
+    number: 104,
+    name: 'clock',
+    isRoutine: true,
+    fields: [isCount, isCount, isCount],
+    bodyBytesMax: 2 ** 16,
+  },
   scripts: { ...catalog, number: 70, name: 'scripts', isForEdgeKeys: true },
   libraries: { ...catalog, number: 71, name: 'libraries', isForEdgeKeys: true },
   /** A KILL or STATS command: its number, whether in RESP3. The reply is that of the command; empty: no script runs there. */

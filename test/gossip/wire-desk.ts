@@ -59,6 +59,9 @@ export interface Packet {
   readonly isStream: boolean
 }
 
+/** By the bytes of a packet: the desk that has sent it. */
+const origins = new WeakMap<Uint8Array, Desk>()
+
 export class Desk implements GossipPorts {
   readonly id: string
   readonly address: string
@@ -82,7 +85,7 @@ export class Desk implements GossipPorts {
     this.wallNowMs = options.wallMs ?? 1_700_000_000_000
     this.keyring = new Keyring({ onKeyWorn: (keyId) => this.wornKeys.push(keyId) }, options.packetsPerKeyMax)
     for (const key of options.keys ?? []) this.keyring.install(key)
-    this.#rng = rngOf(id.length * 7919 + id.charCodeAt(0))
+    this.#rng = rngOf(id.length * 7919 + id.charCodeAt(0) + (options.restarts ?? 0) * 104_729)
     this.messenger = new WireMessenger(
       { selfId: id, label: options.label ?? 'mesh' },
       codec,
@@ -142,6 +145,7 @@ export class Desk implements GossipPorts {
 
   /** Removes and returns the sent packets. */
   sent(): Packet[] {
+    for (const { bytes } of this.packets) origins.set(bytes, this)
     return this.packets.splice(0)
   }
 
@@ -153,7 +157,17 @@ export class Desk implements GossipPorts {
     return packets[0]!
   }
 
-  take(from: string, { bytes, isStream }: Packet): void {
+  /** Delivers the packet. If this desk challenges it, the desk that has sent it responds. */
+  take(from: string, packet: Packet): void {
+    const { handshakesSent } = this.messenger.counters
+    this.takeOnly(from, packet)
+    const origin = origins.get(packet.bytes)
+    if (origin === undefined || this.messenger.counters.handshakesSent === handshakesSent) return
+    origin.takeOnly(this.address, this.packets.pop()!)
+    this.takeOnly(from, origin.packets.pop()!)
+  }
+
+  takeOnly(from: string, { bytes, isStream }: Packet): void {
     if (isStream) this.messenger.onStream(from, bytes)
     else this.messenger.onDatagram(from, bytes)
   }
@@ -169,6 +183,8 @@ export interface DeskOptions {
   readonly keys?: readonly Uint8Array[]
   readonly limits?: Partial<MessengerLimits>
   readonly wallMs?: number
+  /** Another process of the same node draws other random numbers. */
+  readonly restarts?: number
   readonly packetsPerKeyMax?: number
 }
 

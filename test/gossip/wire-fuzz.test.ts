@@ -93,8 +93,14 @@ test('of many junk, cut, altered, repeated and wrongly keyed packets none is hea
     receiver.messenger.onDatagram('10.0.0.1:7946', bytes)
   }
 
+  // The first packet and its handshake.
+  receiver.take('10.0.0.1:7946', honest.packetOf(anyMessage(rng)))
+  receiver.messages()
+  ;[fedCount, honestCount] = [2, 1]
+
   while (fedCount < sized(100_000, 1_000_000)) {
     receiver.nowMs += 1
+    honest.nowMs += 1
     const message = anyMessage(rng)
     const good = honest.packetOf(message).bytes
     for (let count = 0; count < 60; count++) feed(SPOILERS[rng() % SPOILERS.length]!(good, rng))
@@ -113,7 +119,7 @@ test('of many junk, cut, altered, repeated and wrongly keyed packets none is hea
   const { counters } = receiver.messenger
   assert.equal(counters.datagramsReceived, fedCount)
   assert.equal(counters.packetsOpened, honestCount)
-  assert.equal(droppedCount(counters) + counters.packetsOpened, fedCount)
+  assert.equal(droppedCount(counters) + counters.packetsOpened + counters.handshakesReceived, fedCount)
   for (const reason of ['oversize', 'magic', 'label', 'header', 'plain', 'sealed', 'replayed'])
     assert.ok((dropsOf(receiver)[reason] ?? 0) > 0, reason)
   assert.deepEqual(receiver.sent(), [])

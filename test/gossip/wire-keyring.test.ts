@@ -1,8 +1,15 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { KEYS_COUNT_MAX, Keyring, type KeyringAnswer } from '../../gossip/wire/keyring.ts'
+import { HELD_COUNT_MAX } from '../../gossip/wire/messenger.ts'
 import { FLAG_FOR_ONE } from '../../gossip/wire/packet-header.ts'
-import { ReplayGuard, ReplayWindow, STALE_MS, WINDOW_COUNT } from '../../gossip/wire/sealing.ts'
+import {
+  ReplayGuard,
+  ReplayWindow,
+  SESSION_LIFE_MS,
+  STALE_MS,
+  WINDOW_COUNT,
+} from '../../gossip/wire/replay-guard.ts'
 import { Desk, dropsOf, keyOf, NOTE, QUERY } from './wire-desk.ts'
 
 const quiet = { onKeyWorn: () => undefined }
@@ -98,7 +105,7 @@ test('keys of every length and ids of every length seal and open', () => {
       const sender = new Desk('a'.repeat(idLength), { keys: [keyOf(1, length)] })
       const receiver = new Desk('b', { keys: [keyOf(2), keyOf(1, length)] })
       const packet = sender.packetOf([QUERY, 1, 'b'])
-      assert.equal(packet.bytes.length, 22 + idLength + 12 + 10 + 6 + 16)
+      assert.equal(packet.bytes.length, 22 + idLength + 12 + 16 + 6 + 16)
       receiver.take('a:1', packet)
       assert.deepEqual(receiver.heard[0]!.sender, { id: sender.id, address: 'a:1', isStream: false })
       assert.deepEqual(receiver.messages(), [[QUERY, 1, 'b']])
@@ -212,7 +219,7 @@ test('no single flipped bit of a sealed packet gets through', () => {
   }
   assert.equal(receiver.heard.length, 0)
   assert.equal(receiver.messenger.counters.dropped.rate, 0)
-  receiver.messenger.onDatagram('a:1', bytes)
+  receiver.take('a:1', { to: '', bytes, isStream: false })
   assert.equal(receiver.heard.length, 1)
 })
 
@@ -232,7 +239,8 @@ test('a stream frame is heard once and does not share its window with datagrams'
   sender.messenger.sendReliably('b:1', [NOTE, 'slow', 0])
   const [frame] = sender.sent()
   for (let count = 0; count < 3 * WINDOW_COUNT; count++) {
-    receiver.nowMs += 10
+    receiver.nowMs += 5
+    sender.nowMs += 5
     receiver.take('a:1', sender.packetOf([NOTE, 'x', count]))
   }
   receiver.take('a:1', frame!)
@@ -241,53 +249,80 @@ test('a stream frame is heard once and does not share its window with datagrams'
   assert.deepEqual(dropsOf(receiver), { replayed: 1 })
 })
 
-test('a packet of a stranger whose clock is more than 30 s off is stale, whichever way', () => {
-  const receiver = new Desk('b', { keys: [keyOf(1)] })
-  const sender = new Desk('a', { keys: [keyOf(1)] })
-  const recorded = sender.packetOf([NOTE, 'x', 1])
-  receiver.wallNowMs += STALE_MS + 1000
-  receiver.take('a:1', recorded)
-  assert.deepEqual(dropsOf(receiver), { stale: 1 })
-  receiver.wallNowMs -= 2 * STALE_MS + 2000
-  receiver.take('a:1', recorded)
-  assert.deepEqual(dropsOf(receiver), { stale: 2 })
-  receiver.wallNowMs += STALE_MS + 1000
-  receiver.take('a:1', recorded)
-  assert.equal(receiver.heard.length, 1)
-})
+function pair(): [sender: Desk, receiver: Desk] {
+  return [new Desk('a', { keys: [keyOf(1)] }), new Desk('b', { keys: [keyOf(1)] })]
+}
 
-test('packets of a known peer are accepted after its clock jumps by a minute, and none can be replayed', () => {
-  for (const jumpMs of [60_000, -60_000]) {
-    const receiver = new Desk('b', { keys: [keyOf(1)] })
-    const sender = new Desk('a', { keys: [keyOf(1)] })
-    receiver.take('a:1', sender.packetOf([NOTE, 'x', 1]))
-    sender.wallNowMs += jumpMs
-    const after = sender.packetOf([NOTE, 'x', 2])
-    receiver.take('a:1', after)
-    assert.equal(receiver.heard.length, 2)
-    for (let second = 0; second < 400; second++) {
-      receiver.nowMs += 1000
-      receiver.wallNowMs += 1000
-      receiver.take('a:1', after)
-    }
-    assert.equal(receiver.heard.length, 2)
-  }
-})
-
-test('a restarted sender is heard at once, and its former life cannot be played back', () => {
-  const receiver = new Desk('b', { keys: [keyOf(1)] })
-  const former = new Desk('a', { keys: [keyOf(1)] })
-  const recorded = Array.from({ length: 5000 }, (_, count) => former.packetOf([NOTE, 'former', count]))
-  for (const packet of recorded.slice(0, 4999)) {
-    receiver.nowMs += 10
+test('packets are heard once, whatever the wall clocks say and however they step', () => {
+  const [sender, receiver] = pair()
+  const recorded = [1e11, -1e11, 0].map((stepMs, count) => {
+    sender.wallNowMs += stepMs
+    receiver.wallNowMs -= 2 * stepMs
+    const packet = sender.packetOf([NOTE, 'x', count])
     receiver.take('a:1', packet)
+    return packet
+  })
+  for (const packet of recorded) receiver.take('a:1', packet)
+  assert.deepEqual([receiver.heard.length, dropsOf(receiver)], [3, { replayed: 3 }])
+  assert.equal(receiver.messenger.counters.handshakesSent, 1)
+  sender.take('b:1', receiver.packetOf([NOTE, 'x', 0]))
+  assert.deepEqual([sender.heard.length, sender.messenger.counters.handshakesSent], [1, 1])
+})
+
+test('a packet that was withheld for 30 s is stale, for a receiver that knows the sender and for one that does not', () => {
+  for (const isKnown of [true, false]) {
+    const [sender, receiver] = pair()
+    if (isKnown) receiver.take('a:1', sender.packetOf([NOTE, 'x', 0]))
+    const withheld = sender.packetOf([NOTE, 'x', 1])
+    for (const desk of [sender, receiver]) desk.nowMs += STALE_MS + 1000
+    receiver.take('a:1', withheld)
+    assert.deepEqual([receiver.heard.length, dropsOf(receiver)], [Number(isKnown), { stale: 1 }])
   }
-  const again = new Desk('a', { keys: [keyOf(1)], wallMs: former.wallNowMs + 1000 })
+})
+
+test('a packet cannot be played back after the receiver has forgotten its session', () => {
+  const [sender, receiver] = pair()
+  const recorded = sender.packetOf([NOTE, 'x', 1])
+  receiver.take('a:1', recorded)
+  for (const desk of [sender, receiver]) desk.nowMs += 2 * SESSION_LIFE_MS
+  receiver.take('a:1', recorded)
+  assert.deepEqual([receiver.heard.length, dropsOf(receiver)], [1, { stale: 1 }])
+})
+
+test('a sender whose machine was suspended, so that its monotonic clock lags, is heard without a loss', () => {
+  const [sender, receiver] = pair()
+  receiver.take('a:1', sender.packetOf([NOTE, 'x', 1]))
+  receiver.nowMs += 10 * STALE_MS
+  receiver.take('a:1', sender.packetOf([NOTE, 'x', 2]))
+  assert.deepEqual([receiver.heard.length, dropsOf(receiver)], [2, {}])
+})
+
+test('a recorded conversation is not heard by a restarted receiver with the same wall clock, and fills only a bounded queue', () => {
+  const [sender, receiver] = pair()
+  const packet = sender.packetOf([NOTE, 'x', 1])
+  receiver.takeOnly('a:1', packet)
+  sender.takeOnly('b:1', receiver.sent()[0]!)
+  const [response] = sender.sent()
+  receiver.takeOnly('a:1', response!)
+  assert.equal(receiver.heard.length, 1)
+  const restarted = new Desk('b', { keys: [keyOf(1)], restarts: 1 })
+  for (let count = 0; count < HELD_COUNT_MAX + 10; count++) {
+    restarted.nowMs += 20
+    restarted.takeOnly('a:1', packet)
+    restarted.takeOnly('a:1', response!)
+  }
+  assert.deepEqual([restarted.heard, dropsOf(restarted)], [[], { stale: 10 }])
+})
+
+test('a restarted sender is heard at once, also with an earlier clock, and its former process cannot be played back', () => {
+  const [former, receiver] = pair()
+  const recorded = former.packetOf([NOTE, 'former', 1])
+  receiver.take('a:1', recorded)
+  const again = new Desk('a', { keys: [keyOf(1)], wallMs: former.wallNowMs - 7_200_000, restarts: 1 })
   receiver.heard.length = 0
   receiver.take('a:1', again.packetOf([NOTE, 'again', 1]))
-  assert.deepEqual(receiver.messages(), [[NOTE, 'again', 1]])
-  receiver.take('a:1', recorded[4999]!)
-  assert.deepEqual(dropsOf(receiver), { replayed: 1 })
+  receiver.takeOnly('a:1', recorded)
+  assert.deepEqual([receiver.messages(), dropsOf(receiver)], [[[NOTE, 'again', 1]], { replayed: 1 }])
 })
 
 test('the window takes the last 1,024 counts in any order, each once, and nothing older', () => {
@@ -305,29 +340,11 @@ test('the window takes the last 1,024 counts in any order, each once, and nothin
   assert.ok(window.accept(2 ** 48 - WINDOW_COUNT))
 })
 
-test('senders that were not heard for minutes are forgotten, as all they sent is stale by then', () => {
+test('the memory of sessions is bounded, and those that go before their time are counted', () => {
   const guard = new ReplayGuard(64)
-  assert.equal(guard.judge('a', 0, 1, 0, 0), 'fresh')
-  for (let second = 1; second <= 151; second++)
-    assert.notEqual(guard.judge('a', 0, 1, second * 1000, 0), 'fresh')
-  assert.equal(guard.judge('b', 400_000, 1, 400_000, 400_000), 'fresh')
-  assert.equal(guard.sendersCount, 1)
-})
-
-test('a stamp from the future stays refused until it is stale', () => {
-  const guard = new ReplayGuard(64)
-  assert.equal(guard.judge('a', 30_000, 1, 0, 0), 'fresh')
-  for (let nowMs = 0; nowMs < 200_000; nowMs += 500) {
-    assert.notEqual(guard.judge('a', 30_000, 1, nowMs, nowMs), 'fresh')
-    guard.judge('b', nowMs, nowMs, nowMs, nowMs)
-  }
-})
-
-test('the memory of senders is bounded, and those that go before their time are counted', () => {
-  const guard = new ReplayGuard(64)
-  for (let sender = 0; sender < 1000; sender++) guard.judge(`sender-${sender}`, 0, 1, 0, 0)
-  assert.ok(guard.sendersCount <= 64)
-  assert.equal(guard.sendersForgottenEarlyCount, 1000 - guard.sendersCount)
+  for (let session = 0; session < 1000; session++) guard.onProven('a', { session, seconds: 0, counter: 0 }, 0)
+  assert.ok(guard.sessionsCount <= 64)
+  assert.equal(guard.sessionsForgottenEarlyCount, 1000 - guard.sessionsCount)
 })
 
 test('a packet that is sealed for one member is noise to every other, and older members get what all can open', () => {

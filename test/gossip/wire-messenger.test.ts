@@ -113,7 +113,7 @@ test('a message that no stream holds is not sent, and counted', () => {
   assert.equal(a.messenger.counters.messagesTooLong, 1)
   const b = new Desk('b', { keys: [keyOf(1)] })
   const c = new Desk('c', { keys: [keyOf(1)] })
-  b.messenger.send('c:1', sized(STREAM_BYTES_MAX - 64))
+  b.messenger.send('c:1', sized(STREAM_BYTES_MAX - 70))
   const [packet] = b.sent()
   assert.ok(packet!.isStream && packet!.bytes.length === STREAM_BYTES_MAX - 2)
   c.take('b:1', packet!)

@@ -263,7 +263,8 @@ for (const keys of [[], [keyOf(1)]]) {
 
     const { counters } = server.messenger
     assert.equal(counters.datagramsReceived, server.udp.counters.received)
-    assert.equal(droppedCount(counters) + counters.packetsOpened, counters.datagramsReceived)
+    const { datagramsReceived, handshakesReceived, packetsOpened } = counters
+    assert.equal(droppedCount(counters) + packetsOpened + handshakesReceived, datagramsReceived)
     assert.ok(server.messages.every(({ sender }) => sender.address === client.address))
     t.diagnostic(
       `sent ${sentCount}, received ${counters.datagramsReceived}, ${JSON.stringify(counters.dropped)}`,

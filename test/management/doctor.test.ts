@@ -38,7 +38,8 @@ test('a healthy mesh has no finding; then a wrong clock, lost UDP, another versi
   const [first, faulty] = [`--port ${mesh.at(0).port}`, mesh.at(2)]
   await finds(first, 0, /^$/)
   faulty.server.signal('SIGUSR2')
-  const clock = /problem clocks The clock of node-3 is [45]\.\d s ahead of that of node-[12]/
+  const clock =
+    /problem clocks The clock of node-3 is [45]\.\d s ahead of (?:the other nodes|that of node-[12])/
   const udp = /problem udp node-3 receives no UDP from node-1 and node-2/
   const found = await finds(
     first,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { Hlc, wallMsOf } from '../../src/store/hybrid-logical-clock.ts'
+import { isPossibleVersion } from '../../src/store/hybrid-logical-clock.ts'
 import { dump } from '../commands/effect-pair.ts'
 import { Prng } from '../support/prng.ts'
 import { type Owner, removalOf, Stage, slotOfKey } from './replica-stage.ts'
@@ -226,7 +226,7 @@ test('a malformed effect is refused with all effects after it, and does no harm'
     while (replica.requests.length > 0) replica.onPulled(random.bytes(random.below(60)))
   }
   assert.equal(replica.replica.pulls.waitCount, 0)
-  assert.ok(wallMsOf(replica.space.hlc.last) <= primary.nowMs + replica.replica.limits.driftMsMax)
+  assert.ok(isPossibleVersion(replica.space.hlc.last))
 })
 
 test('effects that build on a version are never taken for full entries', () => {
@@ -238,24 +238,20 @@ test('effects that build on a version are never taken for full entries', () => {
   )
 })
 
-test('a version too far ahead of the clock of the replica is refused and counted, and does not move that clock', () => {
+test('a version is taken whatever the clock of the replica, unless no clock can have produced it', () => {
   const stage = new Stage(2)
   const [primary, replica] = stage.owners as [Owner, Owner]
-  primary.skewMs = 3_600_000
-  const result = replica.take({ bytes: primary.effectsOf('SET k v') })
+  const impossible = Number.MAX_SAFE_INTEGER
+  const result = replica.take({ bytes: removalOf('k', impossible, 1) })
   assert.deepEqual(
     result.refusals.map(({ reason }) => reason),
     ['skewed'],
   )
-  const transfer = replica.replica.onTransfer(primary.entryOf('k'), stage.nowMs)
-  assert.equal(transfer.refusals[0]!.reason, 'skewed')
-  assert.ok(!replica.replica.onFlush(-1, primary.space.hlc.last, stage.nowMs))
-  assert.equal(replica.replica.counters.refused.skewed, 2)
+  assert.ok(!replica.replica.onFlush(-1, impossible, stage.nowMs))
   assert.deepEqual([replica.space.hlc.last, replica.look('k').here], [0, 'nothing'])
-  primary.skewMs = 60_000
-  const near = new Hlc()
-  near.next(primary.nowMs, 0)
-  assert.equal(replica.take({ number: 2, bytes: removalOf('k', near.last, 1) }).applied, 1)
+  primary.skewMs = 200 * 365 * 86_400_000
+  assert.equal(replica.take({ number: 2, bytes: primary.effectsOf('SET k v') }).applied, 1)
+  assert.ok(replica.replica.onFlush(-1, primary.space.hlc.last, stage.nowMs))
 })
 
 test('missing batches are reported as lost until the sender no longer waits for them', () => {

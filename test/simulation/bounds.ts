@@ -147,6 +147,7 @@ export const BOUNDS: Readonly<Record<string, readonly ((history: readonly Operat
   r: [readsAreCurrent],
   d: [nothingComesBack],
   m: [nothingComesBack],
+  t: [],
   c: [counterBounds, counterNeverFalls],
   s: [setKeepsMembers],
   l: [],

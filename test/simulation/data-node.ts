@@ -222,7 +222,7 @@ export class DataNode {
     const { birth, limitMs, peers } = this.#plan
     this.#spokenMs = busyMs
     if (busyMs > limitMs) return
-    const notice = encodeBusyNotice({ id: this.mesh.settings.id, birth, wallMs: this.#ports.wallMs() })
+    const notice = encodeBusyNotice({ id: this.mesh.settings.id, birth, sentMs: this.#ports.monotonicMs() })
     for (const { address, key } of peers) {
       const bytes = key && sealDatagram(notice, key, this.#ports.randomBytes(SALT_BYTES), CIPHERS)
       this.#ports.sendDatagram(address, bytes ?? notice)

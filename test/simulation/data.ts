@@ -6,12 +6,12 @@
  *
  * Everything follows from the seed - sizes, faults, requests, latencies - so one number describes a failure.
  */
-import { wallMsOf } from '../../src/store/hybrid-logical-clock.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { type ClientOptions, DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import type { Deployment } from './deployments.ts'
+import { switchOff } from './disk-rules.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { lineOf, type Operation } from './history.ts'
 import { Operator } from './operator.ts'
@@ -50,7 +50,7 @@ export interface RunOptions {
   readonly hasSameSeeds?: boolean
   /** Other faults than those drawn from the seed. */
   readonly troublesOf?: (mesh: DataMesh, addClient: AddClient) => Faults
-  /** The rule that is switched off (disk-rules.ts). */
+  /** The rule that is switched off (disk-rules.ts, clock-rules.ts). */
   readonly without?: string | undefined
 }
 
@@ -99,6 +99,8 @@ const EQUAL_MS = 30_000
 const STEP_MS = 250
 /** The share of runs whose network drops all datagrams. */
 const BLOCKED_SHARE = 0.2
+/** One of this many seeds has a mesh secret, and with it the replay protection of gossip. */
+const SEALED_EVERY = 7
 
 export function runData(options: RunOptions, workload: Workload = new SingleKeys()): RunReport {
   return new DataRun(options, workload).run()
@@ -130,10 +132,12 @@ class DataRun {
     const areDatagramsBlocked = rng.chance(BLOCKED_SHARE) && options.scenario === undefined
     const { deployment, onLine, seed, strategy } = options
     const directives = strategy && directivesFor(strategy, size)
+    const isSealed = seed % SEALED_EVERY === 0 && deployment === undefined && !options.edgeCount
     const directivesOf = () => ({
       // Seeds are short: the scrub must run during their faults, where a false alarm is a violation.
       'scrub-interval': '1',
       ...directives,
+      ...(isSealed && { 'mesh-secret': 'a secret that seals the gossip' }),
       placement: this.#placement,
       appendonly: this.#isPersistent ? 'yes' : 'no',
       ...options.directives,
@@ -144,7 +148,7 @@ class DataRun {
       size,
       replicationFactor,
       clockRateSpread: options.clockRateSpread,
-      onNode: options.onNode,
+      onNode: options.without === undefined ? options.onNode : switchOff(options.without),
       hasSameSeeds: options.hasSameSeeds,
     }
     this.mesh = new DataMesh({ ...shape, areDatagramsBlocked, deployment, onLine, directivesOf })
@@ -246,9 +250,7 @@ class DataRun {
     }
     const startMs = this.#world.nowMs
     const isEqual = (): boolean => this.mesh.slotsThatDiffer(!this.#workload.purgesTombstones).length === 0
-    // A comparison skips entries that are just changing. Those from a clock that was ahead look so until their time has come.
-    const aheadMs = this.mesh.up.map(({ mesh, node }) => wallMsOf(node.space.hlc.last) - mesh.clock.wallMs())
-    if (!this.#world.runUntil(isEqual, EQUAL_MS + Math.max(0, ...aheadMs), 1000)) {
+    if (!this.#world.runUntil(isEqual, EQUAL_MS, 1000)) {
       const slots = this.mesh.slotsThatDiffer(!this.#workload.purgesTombstones)
       this.#addViolation(
         `after ${EQUAL_MS / 1000} s owners still differ in slots ${slots.slice(0, 10).join(' ')}`,

@@ -4,6 +4,7 @@
  */
 import type { Section } from '../../src/disk/operations.ts'
 import { LinkContext } from '../../src/transport/link-context.ts'
+import { CLOCK_RULES } from './clock-rules.ts'
 import type { DataNode } from './data-node.ts'
 
 const logOf = ({ mesh }: DataNode) => mesh.disk!.disk.log
@@ -83,8 +84,10 @@ export const DISK_RULES = {
   },
 } satisfies Record<string, (node: DataNode) => void>
 
+/** Also knows the rules of clock-rules.ts. */
 export function switchOff(rule: string): (node: DataNode) => void {
-  if (!Object.hasOwn(DISK_RULES, rule))
-    throw new Error(`--without: the rules are ${Object.keys(DISK_RULES).join(', ')}`)
-  return DISK_RULES[rule as keyof typeof DISK_RULES]
+  const rules: Readonly<Record<string, (node: DataNode) => void>> = { ...DISK_RULES, ...CLOCK_RULES }
+  if (!Object.hasOwn(rules, rule))
+    throw new Error(`--without: the rules are ${Object.keys(rules).join(', ')}`)
+  return rules[rule]!
 }

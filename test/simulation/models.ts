@@ -166,6 +166,8 @@ export function readOf(key: string): readonly string[] {
       return ['LRANGE', key, '0', '-1']
     case 'h':
       return ['HGETALL', key]
+    case 'x':
+      return ['HGET', key, 'f']
     case 'z':
       return ['ZRANGE', key, '0', '-1', 'WITHSCORES']
     default:
@@ -177,6 +179,7 @@ export const KINDS: Readonly<Record<string, Model>> = {
   r: register,
   d: register,
   m: mortal,
+  t: mortal,
   c: counter,
   s: set,
   l: list,

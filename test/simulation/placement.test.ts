@@ -190,8 +190,7 @@ test('a transaction holds the mesh together through a rolling restart, for 35 da
     [34, 'together'],
     [36, 'spread'],
   ] as const) {
-    for (const address of mesh.addresses)
-      mesh.world.setSkew(address, { offsetMs: days * DAY_MS, driftPpm: 0 })
+    for (const { mesh: node } of mesh.up) node.meshTime.observe(node.clock.wallMs() + days * DAY_MS)
     mesh.world.runFor(10_000)
     assert.equal(placementAt(mesh, 3).phase, phase)
   }

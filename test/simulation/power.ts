@@ -6,7 +6,6 @@ import { SimulatedRandom } from '../support/simulated-random.ts'
 import { Bank } from './bank.ts'
 import { ColdKeys } from './cold-keys.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
-import { switchOff } from './disk-rules.ts'
 import { hotAndEndingKeys, SHORT_AGES } from './forgetting.ts'
 import { OutageRounds } from './outage-rounds.ts'
 import { THEMES } from './outage-themes.ts'
@@ -27,11 +26,7 @@ const MIXES: readonly (readonly TroubleKind[])[] = [['slow'], ['join', 'leave'],
 export function runPower(options: RunOptions): RunReport {
   if (options.isPersistent === false) throw new Error('The power simulation needs --appendonly yes')
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
-  const onNode = options.without === undefined ? undefined : switchOff(options.without)
-  return (options.seed % STEADY_EVERY === 0 ? runSteady : runRounds)(
-    { ...options, onNode, isPersistent: true },
-    rng,
-  )
+  return (options.seed % STEADY_EVERY === 0 ? runSteady : runRounds)({ ...options, isPersistent: true }, rng)
 }
 
 function runRounds(options: RunOptions, rng: SimulatedRandom): RunReport {

@@ -1,7 +1,9 @@
 /*
  * Rule seeds: shows that the seeds of power.ts are sharp. For each rule of disk-rules.ts it searches a seed that passes with the rule
- * and fails without it. A run does not know which rule is off.
+ * and fails without it, and the same for clock-rules.ts with seeds of the data simulator. A run does not know which rule is off.
  */
+import { CLOCK_RULES } from './clock-rules.ts'
+import { type RunOptions, type RunReport, runData } from './data.ts'
 import { story } from './data-report.ts'
 import type { DISK_RULES } from './disk-rules.ts'
 import { THEMES } from './outage-themes.ts'
@@ -27,21 +29,32 @@ const FIRST_SEEDS: Readonly<Record<keyof typeof DISK_RULES, number>> = {
 const TRIES_MAX = 300
 const SHAPE = { size: 3, chaosMs: 5000 }
 
-function search(without: string, first: number): [isFound: boolean, text: string] {
+const runClockSteps = (options: RunOptions): RunReport =>
+  runData({ ...options, chaosMs: 20_000, kinds: ['clock', 'clock', 'kill'] })
+
+function search(
+  run: (options: RunOptions) => RunReport,
+  without: string,
+  first: number,
+): [isFound: boolean, text: string] {
   for (let tries = 0; tries < TRIES_MAX; tries++) {
     const seed = first + tries * THEMES.length
-    const [violation] = runPower({ ...SHAPE, seed, without }).violations
+    const [violation] = run({ ...SHAPE, seed, without }).violations
     if (violation === undefined) continue
-    const whole = runPower({ ...SHAPE, seed })
+    const whole = run({ ...SHAPE, seed })
     if (whole.violations.length > 0) return [false, `FAILED with all rules on: ${story(whole)}`]
     return [true, `seed ${seed} (try ${tries + 1}): ${violation.split('\n', 1)[0]!.slice(0, 120)}`]
   }
-  return [false, `FAILED: none of ${TRIES_MAX} seeds needs this rule. Sharpen outage-rounds.ts.`]
+  return [false, `FAILED: none of ${TRIES_MAX} seeds needs this rule. Sharpen the faults.`]
 }
 
 export function runRuleSeeds(print: (line: string) => void): void {
-  for (const [rule, first] of Object.entries(FIRST_SEEDS)) {
-    const [isFound, text] = search(rule, first)
+  const searches = [
+    ...Object.keys(CLOCK_RULES).map((rule) => [runClockSteps, rule, 1] as const),
+    ...Object.entries(FIRST_SEEDS).map(([rule, first]) => [runPower, rule, first] as const),
+  ]
+  for (const [run, rule, first] of searches) {
+    const [isFound, text] = search(run, rule, first)
     print(`without ${rule}: ${text}`)
     if (!isFound) process.exitCode = 1
   }

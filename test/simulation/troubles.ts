@@ -14,8 +14,12 @@ const NOTICE_MS = 200
 /** The most nodes that may be added. */
 const JOINS_MAX = 3
 const STAYING_MIN = 3
-/** Other nodes refuse writes of a clock that is wrong by more: twice this must be below the replica's limit. */
-const SKEW_MS_MAX = 50_000
+/** The scales of wrong clocks: seconds, a minute, an hour, a day, a year. */
+const SKEWS_MS_MAX = [2500, 50_000, 3_600_000, 86_400_000, 365 * 86_400_000]
+/** The share of clock steps that hit all nodes, as when their time server is wrong. */
+const ALL_CLOCKS_SHARE = 0.3
+/** The share of runs in which wrong clocks outlast the other faults. */
+const LASTING_SKEW_SHARE = 0.3
 
 /** The time between two faults, and the duration of each. */
 export interface Pacing {
@@ -89,6 +93,7 @@ export class Troubles {
   readonly #kinds: readonly TroubleKind[]
   readonly #pace: Pacing
   #isOver = false
+  #hasShiftedClocks = false
   /** The functions that end the present faults. */
   readonly #undo = new Set<() => void>()
 
@@ -100,15 +105,16 @@ export class Troubles {
     this.#next()
   }
 
-  /** Ends all faults: the network is complete, all nodes run, and clocks are right. */
+  /** Ends all faults: the network is complete, and all nodes run. In most runs the clocks are right too. */
   end(): void {
     this.#isOver = true
     for (const undo of [...this.#undo]) undo()
     this.#world.heal()
     this.#world.setLinks({ lossRate: 0, latencyMsMin: 0.2, latencyMsMax: 2 })
     for (const { chaos } of this.#mesh.up) chaos.heal()
-    for (const address of this.#mesh.addresses) this.#world.setSkew(address, { offsetMs: 0, driftPpm: 0 })
-    this.#note('the end of all troubles')
+    const isSkewKept = this.#hasShiftedClocks && this.#world.rng.chance(LASTING_SKEW_SHARE)
+    if (!isSkewKept) this.#setClocks(this.#mesh.addresses, 0, 0)
+    this.#note(`the end of all troubles${isSkewKept ? ', except wrong clocks' : ''}`)
   }
 
   #note(text: string): void {
@@ -233,11 +239,25 @@ export class Troubles {
     }
   }
 
+  /** A step of one wall clock or of all. Half of the steps are undone, some of them within a moment. */
   #shiftClock(number: number): void {
     const { rng } = this.#world
-    const offsetMs = rng.between(-SKEW_MS_MAX, SKEW_MS_MAX) * (rng.chance(0.5) ? 1 : 0.05)
-    this.#note(`clock of ${nameOf(number)} ${offsetMs.toFixed(0)}`)
-    this.#world.setSkew(this.#mesh.addresses[number]!, { offsetMs, driftPpm: rng.between(-500, 500) })
+    const offsetMs = rng.between(-1, 1) * SKEWS_MS_MAX[rng.below(SKEWS_MS_MAX.length)]!
+    const isAll = rng.chance(ALL_CLOCKS_SHARE)
+    const addresses = isAll ? [...this.#mesh.addresses] : [this.#mesh.addresses[number]!]
+    const whose = isAll ? 'all nodes' : nameOf(number)
+    this.#hasShiftedClocks = true
+    this.#note(`clock of ${whose} ${offsetMs.toFixed(0)}`)
+    this.#setClocks(addresses, offsetMs, rng.between(-500, 500))
+    if (rng.chance(0.5)) return
+    this.#last(rng.chance(0.5) ? this.#pace.lastMsMin + 1000 : this.#pace.lastMsMax, () => {
+      this.#note(`clock of ${whose} is right`)
+      this.#setClocks(addresses, 0, 0)
+    })
+  }
+
+  #setClocks(addresses: readonly string[], offsetMs: number, driftPpm: number): void {
+    for (const address of addresses) this.#world.setSkew(address, { offsetMs, driftPpm })
   }
 
   #slow(number: number): void {

@@ -6,6 +6,7 @@
 import { checkHistory } from './check-history.ts'
 import type { ClientOptions } from './data-client.ts'
 import type { DataMesh } from './data-mesh.ts'
+import { EarlyExpiry, LONG_TTL_MS } from './early-expiry.ts'
 import type { Operation } from './history.ts'
 import { readOf } from './models.ts'
 
@@ -31,7 +32,9 @@ export interface Workload {
   judge(history: readonly Operation[]): { violations: readonly string[]; undecided: readonly string[] }
 }
 
-const KEYS = ['r1', 'r2', 'd1', 'm1', 'c1', 'c2', 's1', 's2', 'l1']
+/** Rarely written, so that no write hides their loss (early-expiry.ts). */
+const LONG_LIVED_KEYS = ['t1', 'x1']
+const KEYS = ['r1', 'r2', 'd1', 'm1', 'c1', 'c2', 's1', 's2', 'l1', ...LONG_LIVED_KEYS]
 const MEMBERS = 8
 const CLIENTS = [
   { readLevel: 'quorum' },
@@ -47,14 +50,23 @@ export class SingleKeys implements Workload {
     ...habits,
     next: (draw: () => number) => this.#request(draw),
   }))
-  readonly firstRequests = []
+  readonly firstRequests = LONG_LIVED_KEYS.map((key) => longLivedWrite(key, 'v0'))
   readonly lastRequests = KEYS.map(readOf)
-  readonly judge = checkHistory
+  readonly #earlyExpiry = new EarlyExpiry(LONG_LIVED_KEYS)
   #values = 0
+
+  watch(mesh: DataMesh): void {
+    this.#earlyExpiry.watch(mesh)
+  }
+
+  judge(history: readonly Operation[]): ReturnType<Workload['judge']> {
+    const { undecided, violations } = checkHistory(history)
+    return { undecided, violations: [...violations, ...this.#earlyExpiry.violationsIn(history)] }
+  }
 
   #request(draw: () => number): readonly string[] {
     const key = KEYS[Math.floor(draw() * KEYS.length)]!
-    const isWrite = draw() < 0.6
+    const isWrite = draw() < (LONG_LIVED_KEYS.includes(key) ? 0.03 : 0.6)
     const kind = draw()
     if (!isWrite) return readOf(key)
     const member = `m${Math.floor(draw() * MEMBERS)}`
@@ -69,6 +81,9 @@ export class SingleKeys implements Workload {
         return kind < 0.6
           ? ['SET', key, value, 'PX', String(50 + Math.floor(draw() * 3000))]
           : ['SET', key, value]
+      case 't':
+      case 'x':
+        return longLivedWrite(key, value)
       case 'c':
         return kind < 0.7 ? ['INCR', key] : ['INCRBY', key, '100']
       case 's':
@@ -77,4 +92,9 @@ export class SingleKeys implements Workload {
         return kind < 0.55 ? ['RPUSH', key, value] : ['LPOP', key]
     }
   }
+}
+
+function longLivedWrite(key: string, value: string): Request {
+  const ttl = ['PX', String(LONG_TTL_MS)]
+  return key[0] === 't' ? ['SET', key, value, ...ttl] : ['HSETEX', key, ...ttl, 'FIELDS', '1', 'f', value]
 }

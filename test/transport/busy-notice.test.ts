@@ -18,7 +18,7 @@ const KEY = randomBytes(32)
 const NOTICE: BusyNotice = {
   id: 'a'.repeat(40),
   birth: 1_797_728_263_255,
-  wallMs: 1_797_728_299_001,
+  sentMs: 1_797_728_299_001,
 }
 
 const sealed = (): Uint8Array => sealDatagram(encodeBusyNotice(NOTICE), KEY, randomBytes(SALT_BYTES), CIPHERS)
@@ -44,7 +44,7 @@ test('a sealed datagram that was changed or truncated anywhere is ignored', () =
 
 test('a busy notice is valid for a short time, and a replayed one is ignored', () => {
   const peers = new BusyPeers()
-  const { birth, id, wallMs } = NOTICE
+  const { birth, id, sentMs } = NOTICE
   assert.equal(peers.onNotice(NOTICE, 1000), true)
   assert.deepEqual(
     [peers.isBusy(id, 1000), peers.isAnyBusy(1000), peers.isBusy('b', 1000)],
@@ -53,14 +53,14 @@ test('a busy notice is valid for a short time, and a replayed one is ignored', (
   assert.deepEqual([peers.isBusy(id, 1000 + NOTICE_MS), peers.isAnyBusy(1000 + NOTICE_MS)], [false, false])
   assert.equal(peers.onNotice(NOTICE, 2000), false)
   assert.equal(
-    peers.onNotice({ ...NOTICE, birth: birth - 1, wallMs: wallMs + 9 }, 2000),
+    peers.onNotice({ ...NOTICE, birth: birth - 1, sentMs: sentMs + 9 }, 2000),
     false,
     'a former life',
   )
   assert.equal(peers.isBusy(id, 2000), false)
-  assert.equal(peers.onNotice({ ...NOTICE, wallMs: wallMs + 1 }, 2000), true)
+  assert.equal(peers.onNotice({ ...NOTICE, sentMs: sentMs + 1 }, 2000), true)
   assert.equal(
-    peers.onNotice({ ...NOTICE, birth: birth + 1, wallMs: 1 }, 2000),
+    peers.onNotice({ ...NOTICE, birth: birth + 1, sentMs: 1 }, 2000),
     true,
     'a later life, whatever its clock',
   )

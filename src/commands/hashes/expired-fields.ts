@@ -1,7 +1,7 @@
 /**
  * Expired fields [Machine]: removes the fields of hashes whose time has come.
  *
- * WHY NOT AS KEYS DO. A key ends on every node by that node's clock, and makes no new version. Fields cannot do so, because a
+ * WHY NOT AS KEYS DO. A key ends on every node without a message, and makes no new version. Fields cannot do so, because a
  * replica repeats requests. Say `n` is 5 and ends at 12:00:00.000. The primary runs HINCRBY a millisecond before, and gets 6 with
  * the same expiry. The replica repeats it a millisecond after, finds no field, and gets 1 for ever, under the same version.
  *

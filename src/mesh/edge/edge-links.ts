@@ -100,8 +100,8 @@ export class EdgeLinks {
     this.#loggedMs = nowMs
   }
 
-  relayBusyNotice({ birth, id, wallMs }: BusyNotice): void {
-    for (const link of this.#links.values()) link.send(verbs.busyNotice, [id, birth, wallMs])
+  relayBusyNotice({ birth, id, sentMs }: BusyNotice): void {
+    for (const link of this.#links.values()) link.send(verbs.busyNotice, [id, birth, sentMs])
   }
 
   /** Sends a frame of messages to all edge nodes but its publisher. `onSent` is called for each of them. */

@@ -89,7 +89,6 @@ export const AGENT_REQUESTS = {
       otherSecrets: count('Connections and packets refused since the start.'),
       otherVersions: count(),
       otherMeshes: count(),
-      stalePackets: count(),
       turnedAway: count(),
     }),
   },

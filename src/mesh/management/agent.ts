@@ -26,6 +26,7 @@ import { logMismatch, runIdOf, runReportOf } from './scrub-reports.ts'
 import type { UdpProbes } from './udp-probes.ts'
 
 export interface ManagedMesh extends MeshParts {
+  readonly clockReports: { readonly skewMs: number }
   readonly readiness: MeshReadiness
   readonly eventLog: MeshEventLog
   readonly otherMeshes: { readonly first: OtherMesh | null; dissolve(meshId: string): boolean }
@@ -95,6 +96,7 @@ export class Agent implements AgentMethods {
       isImporting: this.#node.space.isExpirySuspended,
       missingBytes: mesh?.replication.importing.missingBytes ?? 0,
       differingKeys: mesh?.replication.scrub.unresolvedCount ?? 0,
+      clockSkewMs: mesh?.clockReports.skewMs ?? 0,
       hasSeeds: mesh?.membership.hasSeeds !== false,
       marks: meshWideMarks(this.#node.config),
       otherMesh: mesh?.otherMeshes.first ?? null,
@@ -176,7 +178,7 @@ export class Agent implements AgentMethods {
     const isHeard = (id: string): boolean =>
       (mesh?.pool.to(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY) >= sinceMs
     const { refusals, turnedAway = 0 } = mesh?.pool.context.counters ?? {}
-    const { label = 0, plain = 0, sealed = 0, stale = 0, stranger = 0 } = mesh?.eventLog.dropCounts ?? {}
+    const { label = 0, plain = 0, sealed = 0, stranger = 0 } = mesh?.eventLog.dropCounts ?? {}
     return {
       version: VERSION,
       probedBy: mesh?.udpProbes.heardSince(sinceMs) ?? [],
@@ -196,7 +198,6 @@ export class Agent implements AgentMethods {
       otherSecrets: (refusals?.secret ?? 0) + (refusals?.certificate ?? 0) + plain + sealed + stranger,
       otherVersions: refusals?.version ?? 0,
       otherMeshes: (refusals?.cluster ?? 0) + (refusals?.layout ?? 0) + label,
-      stalePackets: stale,
       turnedAway,
     }
   }

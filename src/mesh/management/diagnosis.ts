@@ -9,7 +9,7 @@ import type { OutputOf } from './agent-requests.ts'
 import { type Management, outputOf, type Reply } from './management.ts'
 import { membersOf } from './overview.ts'
 import type { Finding, Member, Overview } from './reports.ts'
-import { namesOf } from './verdict.ts'
+import { namesOf, SET_CLOCKS, SKEW_MS_MAX } from './verdict.ts'
 
 type Trouble = readonly [level: 'warning' | 'problem', text: string, advice: string]
 
@@ -21,10 +21,6 @@ interface Check {
   readonly fine: (nodes: readonly Examined[], overview: Overview) => string
 }
 
-/** Keys and locks expire by the clock of each owner, so a second matters long before gossip fails at 30 s. */
-const SKEW_MS_MAX = 1000
-const SET_CLOCKS =
-  'Run NTP on all machines. Keys expire by these clocks, and a node that is 30 s off cannot join.'
 const UPGRADE = 'Finish the upgrade: run the same version on all nodes.'
 const KEEP_VALUE = 'Put the value into the configuration of each node, or send CONFIG REWRITE to each.'
 const KEEP_PASSWORD =
@@ -194,10 +190,15 @@ function withData(nodes: readonly Examined[]): Examined[] {
   return nodes.filter(({ virtualNodes }) => virtualNodes > 0)
 }
 
-/** Compares with the median, so that a wrong clock is named even if it is the clock of the node that was asked. */
-function* clocks({ examined }: Checkup): Iterable<Trouble> {
+/**
+ * Compares with the median, so that a wrong clock is named even if it is the clock of the node that was asked. Unlike the verdict,
+ * this covers edge nodes. Nodes that the verdict has named are left out.
+ */
+function* clocks({ examined }: Checkup, { troubles }: Overview): Iterable<Trouble> {
+  const reported = troubles.find(({ check }) => check === 'clocks')?.text ?? ''
   const median = [...examined].sort((a, b) => a.clock.offsetMs - b.clock.offsetMs)[examined.length >> 1]!
   for (const { clock, name } of examined) {
+    if (reported.includes(`The clock of ${name} is `)) continue
     const skewMs = clock.offsetMs - median.clock.offsetMs
     if (Math.abs(skewMs) - clock.errorMs - median.clock.errorMs <= SKEW_MS_MAX) continue
     yield [
@@ -206,7 +207,6 @@ function* clocks({ examined }: Checkup): Iterable<Trouble> {
       SET_CLOCKS,
     ]
   }
-  yield* refusals(examined, 'stalePackets', 'with a time that is more than 30 s off', SET_CLOCKS)
 }
 
 function* versions({ examined, unsupported }: Checkup): Iterable<Trouble> {
@@ -307,7 +307,7 @@ function firstExpiry(nodes: readonly Examined[]): string {
 
 function* refusals(
   nodes: readonly Examined[],
-  counter: 'stalePackets' | 'otherVersions' | 'otherMeshes' | 'otherSecrets',
+  counter: 'otherVersions' | 'otherMeshes' | 'otherSecrets',
   what: string,
   advice: string,
 ): Iterable<Trouble> {

@@ -74,6 +74,7 @@ export const NODE_CONDITION = object({
   isImporting: flag('hypercache import has suspended expiry and eviction.'),
   missingBytes: count('By about so much its maxmemory is too small for its share of the keys.'),
   differingKeys: count('Keys of this primary whose copies the scrub found different, and has not repaired.'),
+  clockSkewMs: number('Its wall clock minus the median of the data nodes.'),
   hasSeeds: flag(),
   marks: text('The mesh-wide directives.'),
   otherMesh: OTHER_MESH,

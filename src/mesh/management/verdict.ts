@@ -8,7 +8,7 @@
  * Red needs only what this node knows by itself. The reports of the nodes add the causes, and most of yellow.
  */
 import { differingDirectives } from '../../config/index.ts'
-import { counted, listed } from '../../log/operator-log.ts'
+import { counted, lasted, listed } from '../../log/operator-log.ts'
 import type { OtherMesh, Situation } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { NodeCondition, NodeOverview, Overview, Trouble } from './reports.ts'
@@ -44,12 +44,17 @@ const RULES: readonly Rule[] = [
   { state: 'degraded', check: 'memory', level: 'problem', find: unequalLimits },
   { state: 'degraded', check: 'disk', level: 'problem', find: fullDisks },
   { state: 'degraded', check: 'disk', level: 'warning', find: slowDisks },
+  { state: 'degraded', check: 'clocks', level: 'problem', find: skewedClocks },
   { state: 'degraded', check: 'settings', level: 'problem', find: unequalSettings },
   { state: 'degraded', check: 'settings', level: 'warning', find: withoutSeeds },
   { state: 'degraded', check: 'settings', level: 'warning', find: importing },
 ]
 
 export const MOVING = 'Slots are changing their owners.'
+
+/** Keys and locks expire by the clock of their primary, so after a failover they end early or late by the skew. */
+export const SKEW_MS_MAX = 1000
+export const SET_CLOCKS = 'Run NTP on all machines: keys expire by the clock of their primary.'
 
 /** Limits that follow the memory of a container differ a little. */
 const LIMITS_RATIO_MAX = 1.25
@@ -252,6 +257,18 @@ function unequalSettings({ nodes }: Mesh): Text | undefined {
       }
   }
   return undefined
+}
+
+function skewedClocks({ nodes }: Mesh): Text | undefined {
+  const texts = nodes.flatMap(({ condition, name }) => {
+    const skewMs = condition?.clockSkewMs ?? 0
+    return Math.abs(skewMs) > SKEW_MS_MAX ? [`The clock of ${name} ${skewText(skewMs)}.`] : []
+  })
+  return texts.length === 0 ? undefined : { text: texts.join(' '), advice: SET_CLOCKS }
+}
+
+export function skewText(skewMs: number): string {
+  return `is ${lasted(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} the other nodes`
 }
 
 function withoutSeeds({ nodes }: Mesh): Text | undefined {

@@ -4,7 +4,8 @@
  *
  * Both owners count as of the same moment, which the request names. Both leave out what is just changing, even if one of them has
  * seen the change: versions so young that their effects may be on their way, entries that are about to expire, and removals old
- * enough to be forgotten. So clocks that differ by less than these margins cause no differences.
+ * enough to be forgotten. The moment is a mesh time, like the versions. Expiries are wall times, so the request also names the wall time
+ * of the primary (docs/inside/clocks.md).
  */
 import type { Entries } from '../../store/entries.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
@@ -45,9 +46,9 @@ export function isOldEnough(version: number, asOfMs: number): boolean {
   return wallMsOf(version) <= asOfMs - FRESH_MS
 }
 
-export function countsEntry(entries: Entries, ref: number, asOfMs: number): boolean {
+export function countsEntry(entries: Entries, ref: number, asOfMs: number, expiredUpToMs: number): boolean {
   const expiryMs = entries.expiryOf(ref)
-  if (expiryMs !== 0 && expiryMs <= asOfMs + EXPIRING_MS) return false
+  if (expiryMs !== 0 && expiryMs <= expiredUpToMs + EXPIRING_MS) return false
   return isOldEnough(entries.versionOf(ref), asOfMs)
 }
 

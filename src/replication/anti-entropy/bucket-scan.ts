@@ -23,6 +23,7 @@ export function bucketDigestOf(
   space: Keyspace,
   buckets: KeyBuckets,
   asOfMs: number,
+  expiredUpToMs: number,
   done: () => void,
 ): SlotScan {
   const fromMs = oldestRemovalMs(space, asOfMs)
@@ -31,7 +32,7 @@ export function bucketDigestOf(
     slots: buckets.slots,
     visit: (at: number, entries: Entries, ref: number, isEntry: boolean) => {
       const counts = isEntry
-        ? countsEntry(entries, ref, asOfMs)
+        ? countsEntry(entries, ref, asOfMs, expiredUpToMs)
         : countsRemoval(space.tombstones!, ref, asOfMs, fromMs)
       if (counts) buckets.addUp(at, entries, ref, isEntry)
     },
@@ -60,7 +61,7 @@ export class BucketList {
     return {
       slots: this.#buckets.slots,
       visit: (at, entries, ref, isEntry) => {
-        if (!this.#buckets.isChosen(at, entries, ref) || !this.#isListed(entries, ref, isEntry)) return
+        if (!this.#buckets.isChosen(at, entries, ref) || !this.#isListed(at, entries, ref, isEntry)) return
         if (this.out.length >= LIST_BYTES_MAX) this.isCut = true
         else listOne(entries, ref, isEntry, this.out)
       },
@@ -68,14 +69,14 @@ export class BucketList {
     }
   }
 
-  #isListed(entries: Entries, ref: number, isEntry: boolean): boolean {
+  #isListed(at: number, entries: Entries, ref: number, isEntry: boolean): boolean {
     const asOfMs = this.#asOfMs
     if (!isEntry) {
       const fromMs = oldestRemovalMs(this.#space, asOfMs)
       return countsRemoval(this.#space.tombstones!, ref, asOfMs, fromMs)
     }
-    const expiryMs = entries.expiryOf(ref)
-    if (expiryMs !== 0 && expiryMs <= this.#nowMs) return false
+    this.#space.nowMs = this.#nowMs
+    if (this.#space.hasExpired(this.#buckets.slots[at]!, entries.expiryOf(ref))) return false
     return isOldEnough(entries.versionOf(ref), asOfMs)
   }
 }

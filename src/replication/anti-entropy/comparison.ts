@@ -64,6 +64,7 @@ export class Comparison {
   readonly peerId: string
   /** -1: all slots. */
   readonly slot: number
+  /** In mesh time, like the ages of tombstones. */
   readonly startedMs: number
   readonly tree = new MerkleTree()
   /** Slots that could not be compared, or not be made equal. */
@@ -100,7 +101,7 @@ export class Comparison {
     this.#done = done
     this.#keyState = new KeyState(parts.exchange.space)
     this.#fingerprint = parts.fingerprint()
-    this.startedMs = parts.exchange.wallMs()
+    this.startedMs = parts.exchange.space.hlc.timeMs(parts.exchange.wallMs())
   }
 
   get slotsLeft(): number {
@@ -183,14 +184,18 @@ export class Comparison {
 
   #compare(buckets: KeyBuckets): void {
     const { exchange, scans } = this.#parts
-    this.#asOfMs = exchange.wallMs() + (this.#parts.isUrgent ? FRESH_MS : 0)
+    const { space } = exchange
+    space.nowMs = exchange.wallMs()
+    this.#asOfMs = space.hlc.timeMs(space.nowMs) + (this.#parts.isUrgent ? FRESH_MS : 0)
+    const expiredUpToMs = Math.min(...buckets.slots.map((slot) => space.expiryTimeIn(slot)))
     const onDigested = () => {
       const body = new ByteWriter()
       body.f64(this.#asOfMs)
+      body.f64(expiredUpToMs)
       buckets.writeQuery(body)
       this.#request(verbs.bucketDigests, NO_FIELDS, body, (input) => this.#onBucketDigests(buckets, input))
     }
-    if (!scans.start(bucketDigestOf(exchange.space, buckets, this.#asOfMs, onDigested))) this.#fail()
+    if (!scans.start(bucketDigestOf(space, buckets, this.#asOfMs, expiredUpToMs, onDigested))) this.#fail()
   }
 
   #onBucketDigests(buckets: KeyBuckets, input: ByteReader): boolean {

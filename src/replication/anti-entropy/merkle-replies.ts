@@ -5,14 +5,14 @@
  *   tree     16 f64 flush marks | f64 forgotten up to | { u16 parent }*
  *            -> the same head | { i32 | i32 }* of all children, or of slots { u8 comparable | summary | u32 keys }*
  *   bucket-digests
- *            f64 as of | request of key-buckets.ts                               -> their sums
+ *            f64 as of | f64 expired up to | request of key-buckets.ts           -> their sums
  *   compare  f64 as of | chosen buckets | list of versions
  *            -> { u32 count | { u32 number }* }: wanted, older than here, possibly deleted | u8 cut short | list of versions
  *
  * A request changes nothing here except the marks, which travel in the heads.
  */
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
-import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
+import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
@@ -44,7 +44,7 @@ export function takeHead(input: ByteReader, space: Keyspace, replica: Replica, n
   if (!takeMarks(input, space, (database, version) => replica.onFlush(database, version, nowMs))) return false
   const purgedUpTo = input.f64()
   if (input.isBroken || !Number.isSafeInteger(purgedUpTo)) return false
-  if (wallMsOf(purgedUpTo) > nowMs + replica.limits.driftMsMax) return false
+  if (!isPossibleVersion(purgedUpTo)) return false
   space.tombstones?.notePurged(purgedUpTo)
   return true
 }
@@ -109,6 +109,7 @@ export class MerkleReplies {
     if (fields[0] !== this.#parts.fingerprint()) return from.fail(correlation, 'placement differs')
     const input = new ByteReader(bytes, start, end)
     const asOfMs = input.f64()
+    const expiredUpToMs = input.f64()
     const buckets = KeyBuckets.readQuestion(input)
     if (buckets === undefined) return from.fail(correlation, 'not a list of slots')
     const { space, scans } = this.#parts
@@ -117,7 +118,7 @@ export class MerkleReplies {
       buckets.writeSums(out)
       from.answer(correlation, [], out.bytes, 0, out.length)
     }
-    if (!scans.start(bucketDigestOf(space, buckets, asOfMs, respond)))
+    if (!scans.start(bucketDigestOf(space, buckets, asOfMs, expiredUpToMs, respond)))
       from.fail(correlation, 'too many comparisons')
   }
 

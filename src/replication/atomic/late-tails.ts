@@ -46,8 +46,8 @@ export class LateTails {
   forget(scope: number): void {
     const byName = this.byScope.get(scope)
     if (byName === undefined) return
-    const { nowMs, tombstones } = this.#space
-    for (const { slot } of byName.values()) tombstones?.purgeMarks.suspend(slot, nowMs)
+    const { hlc, nowMs, tombstones } = this.#space
+    for (const { slot } of byName.values()) tombstones?.purgeMarks.suspend(slot, hlc.timeMs(nowMs))
     this.byScope.delete(scope)
   }
 }

@@ -11,7 +11,7 @@
 import { assertionFailed } from '../../assertion.ts'
 import { decide } from '../../store/conflict-rule.ts'
 import { EFFECT_EXPIRE, EFFECT_PUT, EFFECT_REMOVE, EFFECT_TAKE } from '../../store/effects/effect-header.ts'
-import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
+import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { hasRoomFor } from '../../transport/frame.ts'
@@ -189,11 +189,11 @@ export class ReplicaTails {
   }
 
   #mayAdd({ effects, mark }: Addition): boolean {
-    const { clock, replica, tails } = this.#parts
+    const { tails } = this.#parts
     const tail = tails.byScope.get(mark.slot)
     const heldUpTo = Math.max(mark.committed, tail?.term === mark.term ? tail.last : 0)
     if (mark.last <= heldUpTo) return true
-    if (this.#parts.eviction.isOverCeiling() || replica.isSkewed(mark.last, clock.wallMs())) return false
+    if (this.#parts.eviction.isOverCeiling() || !isPossibleVersion(mark.last)) return false
     return effects.isFitting && mark.previous <= heldUpTo
   }
 }
@@ -254,11 +254,7 @@ class EffectFit {
     if (decision !== 'gap' || version <= keyState.flushed) return true
     if (base !== 0 || keyState.ref === 0) return false
     // The effect creates a key that is still here: it has expired, or an earlier effect ends it.
-    const expiryMs = this.#space.entries.expiryOf(keyState.ref)
-    return (
-      (expiryMs !== 0 && expiryMs <= wallMsOf(version) && keyState.version < version) ||
-      this.#isWritten(effect)
-    )
+    return this.#space.entries.expiryOf(keyState.ref) !== 0 || this.#isWritten(effect)
   }
 
   #hasOrigin(effect: EffectReader): boolean {

@@ -196,7 +196,7 @@ export class ScriptRollback implements Rollback {
     space.forget(database, bytes, start, end)
     const slot = space.groups.slotOf(bytes, start, end)
     // Under its purge mark a missing key would count as removed (purge-marks.ts).
-    space.tombstones?.purgeMarks.suspend(slot, space.nowMs)
+    space.tombstones?.purgeMarks.suspend(slot, space.hlc.timeMs(space.nowMs))
     return slot
   }
 }

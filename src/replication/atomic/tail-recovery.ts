@@ -9,8 +9,10 @@
  *   request   { u16 scope | u32 served term | u8 1 = the requester's tail is outdated | u32 count | { f64 version | name }* }*
  *   reply     two snapshots for each scope: the tail, and the committed entries for the keys of an outdated tail
  */
+
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
+import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports.ts'
@@ -203,13 +205,12 @@ export class TailRecovery implements RecoveredTails {
 
   /** False: the reply is malformed, or the owner has heard of a later primary since it reported its digests. */
   #keep(answer: DigestReply, questions: readonly Question[], bytes: Buffer): boolean {
-    const { clock, replica } = this.#parts
     const snapshots = readSnapshots(bytes, this.#parts.tails)?.snapshots
     if (snapshots?.length !== 2 * questions.length) return false
     const collected = new Map<number, Collected>()
     for (const [at, question] of questions.entries()) {
       const { entries, last, term } = snapshots[2 * at]!
-      if (term !== question.term || replica.isSkewed(last, clock.wallMs())) return false
+      if (term !== question.term || !isPossibleVersion(last)) return false
       collected.set(question.scope, {
         ...question,
         uncommitted: entries,

@@ -7,6 +7,7 @@
  */
 
 import { ByteWriter } from '../../store/byte-writer.ts'
+import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -185,8 +186,8 @@ export class TailSnapshots {
 
   /** After it has granted a later claim, an owner takes a tail only with an import, and keeps it aside (late-tails.ts). */
   #mayTake({ last, slot, term }: Mark): boolean {
-    const { claims, clock, replica, roles, tails } = this.#parts
-    if (!roles.owns(slot) || replica.isSkewed(last, clock.wallMs())) return false
+    const { claims, roles, tails } = this.#parts
+    if (!roles.owns(slot) || !isPossibleVersion(last)) return false
     return term >= claims.termOf(tails.scopeOf(slot)) || this.#parts.isImporting(slot, term)
   }
 }

@@ -182,12 +182,12 @@ export class Tails {
   discardKeys(tail: Tail): KeyName[] {
     if (this.byScope.get(tail.scope) === tail) assertionFailed('Only a tail that has ended is rolled back.')
     const keyState = this.#keyState
-    const { groups, nowMs, tombstones } = this.#space
+    const { groups, hlc, nowMs, tombstones } = this.#space
     const discarded = [...tail.keys.keys()].map(keyNameOf).filter(({ database, key }) => {
       keyState.look(database, key, 0, key.length)
       if (keyState.term > tail.term) return false
       this.#space.forget(database, key, 0, key.length)
-      tombstones?.purgeMarks.suspend(groups.slotOf(key, 0, key.length), nowMs)
+      tombstones?.purgeMarks.suspend(groups.slotOf(key, 0, key.length), hlc.timeMs(nowMs))
       return true
     })
     if (discarded.length > 0) this.counters.rolledBack++

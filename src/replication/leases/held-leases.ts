@@ -44,7 +44,7 @@ export class HeldLease {
   readonly primaryId: string
   /** By the monotonic clock, and by the wall clock, which goes on while a machine is suspended. */
   untilMs = 0
-  untilWallMs = 0
+  sentWallMs = Number.NEGATIVE_INFINITY
   /** A key whose end is nearer than this, before or after, may be there at the primary and not here, or the reverse. */
   expiryMarginMs = 0
   generation = 0
@@ -102,7 +102,8 @@ export class HeldLeases {
     const { claims, copies, replica, roles } = this.#parts
     const primaryId = roles.primaryId(slot)!
     const lease = this.#find(primaryId) ?? this.#open(primaryId)
-    const isValid = nowMs < lease.untilMs && wallMs < lease.untilWallMs
+    // After a step of the wall clock in either direction, the margin around expiries is wrong.
+    const isValid = nowMs < lease.untilMs && Math.abs(wallMs - lease.sentWallMs) < VALID_MS
     const isStable = replica.batchOf[slot]! <= lease.stable && lease.unknownUpTo <= lease.stable
     if (isFirstKey && (isStable || !isValid)) lease.reads++
     if (nowMs >= lease.renewAtMs && !lease.isRequested) this.#request(lease, nowMs)
@@ -187,7 +188,7 @@ export class HeldLeases {
     if (generation !== lease.generation) this.#beginGeneration(lease, generation, last)
     this.onNews(lease.primaryId, stable, last)
     lease.untilMs = sentMs + VALID_MS
-    lease.untilWallMs = sentWallMs + VALID_MS
+    lease.sentWallMs = sentWallMs
     // The primary has read its clock between these two moments.
     const skewMs = Math.max(Math.abs(theirWallMs - sentWallMs), Math.abs(theirWallMs - clock.wallMs()))
     lease.expiryMarginMs = Math.ceil(2 * LEASE_MS + skewMs)

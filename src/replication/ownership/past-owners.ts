@@ -93,6 +93,8 @@ export class PastOwners {
   readonly #dataLost = new Set<string>()
   /** By member: birth of its process. */
   readonly #births = new Map<string, number>()
+  /** By member: the start time of the process that this node was last linked with. */
+  readonly #linkedStarts = new Map<string, number>()
   readonly #replies = new Replies()
   #known: KnownOwners | null = null
 
@@ -200,9 +202,17 @@ export class PastOwners {
     if (known !== undefined) this.#before.fill(NOBODY)
   }
 
+  /** Gossip raises a birth above earlier ones, but the start time of a link is a wall time: after a restart it may be lower. */
+  onLinkUp(id: string, startedMs: number): void {
+    if (startedMs < (this.#linkedStarts.get(id) ?? startedMs)) this.#before.fill(NOBODY)
+    this.#linkedStarts.set(id, startedMs)
+    this.onBirth(id, startedMs)
+  }
+
   /** The member was removed for good. */
   forgetMember(id: string): void {
     this.#births.delete(id)
+    this.#linkedStarts.delete(id)
   }
 
   /**

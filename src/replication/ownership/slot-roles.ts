@@ -48,7 +48,14 @@ export class SlotRoles {
   readonly primaries = new Uint16Array(SLOT_COUNT).fill(NO_MEMBER)
   readonly groupOf = new Uint16Array(SLOT_COUNT)
   readonly #isOwned = new Uint8Array(SLOT_COUNT)
-  readonly counters = { updates: 0, changes: 0, primariesGained: 0, primariesLost: 0, lapses: 0 }
+  readonly counters = {
+    updates: 0,
+    changes: 0,
+    primariesGained: 0,
+    primariesLost: 0,
+    lapses: 0,
+    recoveries: 0,
+  }
   /** `placement together`: a transaction may use any slots, so the primary serves all of them or none. */
   isTogether: boolean
   groups: readonly Group[] = []
@@ -234,6 +241,7 @@ export class SlotRoles {
     if (!this.owns(slot)) assertionFailed('A primary owns its slot.', { slot })
     if (slot < this.#recoveringFrom) assertionFailed('The search finds every recovering slot.', { slot })
     this.roles[slot] = SERVING
+    this.counters.recoveries++
   }
 
   /** The slots must all be different. */

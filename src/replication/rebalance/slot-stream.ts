@@ -3,9 +3,11 @@
  * whole entries and removals; one request is under way at a time. Each slot is reported as soon as all of it is here, so that
  * requests for it wait no longer. After a failure, the remaining slots are reported as failed.
  */
+
 import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { expiryTimeOf } from '../../store/tombstones.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
 import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -196,7 +198,7 @@ export class SlotStreamSource {
     // First read the version of all entries: their cells lie far apart, and so the cache misses overlap.
     for (let at = 0; at < refs.length; at++) if (this.#skips(entries.versionOf(refs[at]!))) refs[at] = 0
     for (let at = 0; at < refs.length; at++) {
-      if (refs[at] !== 0) this.#writeEntry(refs[at]!)
+      if (refs[at] !== 0) this.#writeEntry(slot, refs[at]!)
       if (this.#out.length < this.limits.frameBytes) continue
       // The frame is full. Only keys with the same hash may follow, because a cursor cannot point between them.
       const sent: number[] = []
@@ -206,13 +208,14 @@ export class SlotStreamSource {
     return next === 0 ? REMOVALS : next
   }
 
-  #writeEntry(ref: number): void {
+  #writeEntry(slot: number, ref: number): void {
     const out = this.#out
-    const { entries } = this.#parts.space
-    const expiryMs = entries.expiryOf(ref)
-    if (this.#parts.space.isPast(expiryMs)) return writeRemovalOf(entries, ref, expiryMs, out)
+    const { space } = this.#parts
+    const { entries } = space
+    if (space.hasExpired(slot, entries.expiryOf(ref)))
+      return writeRemovalOf(entries, ref, expiryTimeOf(space, entries.versionOf(ref)), out)
     const start = out.length
-    writeLiving(this.#parts.space, ref, out)
+    writeLiving(space, ref, out)
     if (!dropIfOversized(out, start, this.limits, this.counters)) this.counters.entries++
   }
 

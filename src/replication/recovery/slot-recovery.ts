@@ -51,7 +51,9 @@
  * All requests wait for it, and its code runs too rarely to be optimised. So what runs for each slot has no closures or iterators,
  * and while all slots are alike, each step up to the comparison of digests runs for slot 0 only, and the others copy its result.
  */
+
 import { assertionFailed } from '../../assertion.ts'
+import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { DigestQuery, type DigestQueryEvents } from '../owner-queries/digest-query.ts'
 import type { DigestReply, PurgeMark } from '../owner-queries/digest-query-codec.ts'
@@ -673,8 +675,8 @@ export class SlotRecovery implements DigestQueryEvents {
   #laterMark(slot: number, answer: DigestReply, place: number): PurgeMark | undefined {
     const mark = answer.purgeMarks.get(place)
     if (mark === undefined || answer.flags[place] === 0) return undefined
-    const { claims, clock, replica, space } = this.#parts
-    const isSound = mark.term <= claims.termOf(slot) && !replica.isSkewed(mark.version, clock.wallMs())
+    const { claims, space } = this.#parts
+    const isSound = mark.term <= claims.termOf(slot) && isPossibleVersion(mark.version)
     return isSound && space.tombstones?.purgeMarks.isBelow(slot, mark.version, mark.term) ? mark : undefined
   }
 

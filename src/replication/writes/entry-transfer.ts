@@ -144,10 +144,8 @@ export function listEntries(
   const entries = space.entries
   const refs: number[] = []
   const next = space.index.walk(slot, fromHash, countMax, refs)
-  for (const ref of refs) {
-    const expiryMs = entries.expiryOf(ref)
-    listOne(entries, ref, expiryMs === 0 || expiryMs > nowMs || space.isExpirySuspended, out)
-  }
+  space.nowMs = nowMs
+  for (const ref of refs) listOne(entries, ref, !space.hasExpired(slot, entries.expiryOf(ref)), out)
   return next
 }
 
@@ -229,9 +227,13 @@ export class VersionList {
     return keyState.isOlderThan(version, term) || (!this.isEntry && keyState.isExpiredBy(version, term))
   }
 
-  /** Is the lister's version older than this node's? Then the lister must be sent the entry. */
+  /** Is the lister's version older than this node's, or has it expired here? Then the lister must be sent what is here. */
   isOlderThanHere(keyState: KeyState): boolean {
     keyState.look(this.database, this.bytes, this.start, this.end)
-    return keyState.isNewerThan(this.version, this.term)
+    if (keyState.isNewerThan(this.version, this.term)) return true
+    const isSame = keyState.version === this.version && keyState.term === this.term
+    return (
+      isSame && this.isEntry && keyState.isExpiredTombstone(this.database, this.bytes, this.start, this.end)
+    )
   }
 }

@@ -2,11 +2,11 @@
  * Replica [Machine]: applies what other owners send: effects of a primary in batches, and whole entries (pulled,
  * hinted, repaired). Every effect passes the same checks:
  *
- *   frame sound? -> sender the primary of the slot? -> version near our clock? -> clock observes it -> Replay
+ *   frame sound? -> sender the primary of the slot? -> version possible? -> clock observes it -> Replay
  *
  * After a gap (the effect builds on a version missing here) the replica asks the sender once for the whole entry. Until
- * the entry arrives the batch counts as waiting; then the sender gets a new acknowledgement. Versions too far ahead of
- * our clock are refused before the clock observes them, so that one bad clock cannot spoil all others. `admit` promises
+ * the entry arrives the batch counts as waiting; then the sender gets a new acknowledgement. No version is compared with
+ * the wall clock (docs/inside/clocks.md): `skewed` refuses only versions and terms that no node can have made. `admit` promises
  * the slot to the sender, if no node with a higher term is its primary.
  */
 import { assertionFailed } from '../../assertion.ts'
@@ -15,7 +15,7 @@ import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { supersedes } from '../../store/conflict-rule.ts'
 import { EFFECT_PUT, EFFECT_REMOVE } from '../../store/effects/effect-header.ts'
 import { EffectScan } from '../../store/effects/effect-scan.ts'
-import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
+import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
@@ -53,8 +53,6 @@ interface ReplicaPorts {
 }
 
 interface ReplicaLimits {
-  /** How far a version may be ahead of our clock: at least twice the largest clock error, as ours may lag. */
-  driftMsMax: number
   /** Refusals, and ranges of lost batches, kept per sender. */
   exceptionsMax: number
 }
@@ -87,7 +85,7 @@ type AdmitSender = (slot: number, term: number) => boolean
 type Origin = 'pulled' | 'sent' | 'confirmed'
 
 export class Replica {
-  readonly limits: ReplicaLimits = { driftMsMax: 120_000, exceptionsMax: 1024 }
+  readonly limits: ReplicaLimits = { exceptionsMax: 1024 }
   readonly pulls = new MissingEntries()
   /** By slot: the last batch of its primary that has changed it (leases/held-leases.ts). */
   readonly batchOf = new Float64Array(SLOT_COUNT)
@@ -224,11 +222,11 @@ export class Replica {
 
   /**
    * Another node has flushed a physical database (-1: all) up to this version. Newer entries stay. False: the version
-   * is too far ahead of our clock.
+   * is impossible.
    */
   onFlush(database: number, version: number, nowMs: number): boolean {
     const space = this.#space
-    if (this.isSkewed(version, nowMs)) return false
+    if (!isPossibleVersion(version)) return false
     space.nowMs = nowMs
     space.flush(database, version)
     return true
@@ -285,7 +283,7 @@ export class Replica {
 
   #applyRead(bytes: Buffer, nowMs: number): RefusalReason | null {
     const replay = this.#replay
-    if (this.isSkewed(replay.version, nowMs)) return 'skewed'
+    if (!isPossibleVersion(replay.version)) return 'skewed'
     this.#space.hlc.observe(replay.version)
     const outcome: ReplayOutcome = replay.applyRead(nowMs)
     if (outcome === 'broken') return 'broken'
@@ -293,10 +291,6 @@ export class Replica {
     this.counters.applied++
     if (this.pulls.size !== 0) this.#heal(bytes)
     return null
-  }
-
-  isSkewed(version: number, nowMs: number): boolean {
-    return wallMsOf(version) > nowMs + this.limits.driftMsMax
   }
 
   /** The effect read last has brought its key to its version: ends the waits for this version and older ones. */

@@ -32,6 +32,6 @@ export function isPossiblyDeleted(space: Keyspace, keyState: KeyState, version: 
 
 /** Is an entry so old that other owners may have deleted it and purged the tombstone? */
 export function isForgettable(space: Keyspace, version: number): boolean {
-  const isOld = wallMsOf(version) < space.nowMs - tombstoneAgeMs(space)
+  const isOld = wallMsOf(version) < space.hlc.timeMs(space.nowMs) - tombstoneAgeMs(space)
   return isOld || version <= (space.tombstones?.purgedUpTo ?? 0)
 }

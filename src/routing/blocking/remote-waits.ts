@@ -69,7 +69,7 @@ const WAIT_MS_MAX = 10_000
 const IN_LINE_MS = 5000
 /** A node that was asked to end a wait has to reply within this time. Then it is asked again, unless it has popped already. */
 const ENDING_MS = 5000
-/** Numbers start at the wall clock * 1000, so that they are higher after each restart. */
+/** Numbers start at the wall clock * 1000, so that they differ from those before a restart. */
 const NUMBERS_PER_MS = 1000
 
 export class RemoteWaits {
@@ -173,8 +173,11 @@ export class RemoteWaits {
   /** Ends the waits that the peer still knows from links that have ended, or from before this node restarted. */
   onLinkUp(peerId: string): void {
     const last = this.#oldNumbers.get(peerId) ?? this.#firstNumber
-    this.#oldNumbers.delete(peerId)
-    this.#parts.peers.request(peerId, verbs.unwait, [0, last], NOTHING, DEADLINE_MS, () => {})
+    const unwait = (range: readonly number[]): void =>
+      this.#parts.peers.request(peerId, verbs.unwait, range, NOTHING, DEADLINE_MS, () => {})
+    unwait([0, last])
+    // If the wall clock was set back, the previous process has used higher numbers.
+    if (!this.#oldNumbers.delete(peerId)) unwait([this.#lastNumber + 1, Number.MAX_SAFE_INTEGER])
   }
 
   #request(wait: Wait): void {

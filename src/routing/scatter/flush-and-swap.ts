@@ -25,7 +25,7 @@ import type { NodeState } from '../../session/node-state.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import { refuse, type Session } from '../../session/session.ts'
 import { ALL_DATABASES, DATABASE_COUNT } from '../../store/entry.ts'
-import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
+import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { newItem } from '../forwarding/forward-frame.ts'
@@ -76,8 +76,7 @@ export class FlushAndSwap {
     })
     parts.handlers.bind('order', (from, arrival) => {
       const version = arrival.fields[0] as number
-      const isTooNew = wallMsOf(version) > parts.clock.wallMs() + parts.replica.limits.driftMsMax
-      const isTaken = !isTooNew && this.order.offer(arrival.body, version)
+      const isTaken = isPossibleVersion(version) && this.order.offer(arrival.body, version)
       const { correlation } = arrival
       if (isTaken) parts.leases.whenStable(() => from.answer(correlation, []))
       else from.fail(correlation, 'malformed database order')
@@ -154,12 +153,13 @@ export class FlushAndSwap {
     const { clock, roles } = this.#parts
     const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
     const place = new ReplyPlaceholder(session)
-    const lateMs = clock.wallMs() + LATE_MS
+    // A suspended machine shows only on the wall clock, and a wall clock that was set back hides a freeze.
+    const [lateWallMs, lateMs] = [clock.wallMs() + LATE_MS, clock.monotonicMs() + LATE_MS]
     place.hold()
     const send = (): void => {
       const decider = roles.primaryId(DECIDING_SLOT)
       if (decider === undefined) place.fill(errorReply(TOO_FEW_OWNERS))
-      else if (clock.wallMs() > lateMs) place.fill(FLUSH_LATE)
+      else if (clock.wallMs() > lateWallMs || clock.monotonicMs() > lateMs) place.fill(FLUSH_LATE)
       else this.#forward(session, raw, decider, place)
     }
     requestAll(

@@ -1,0 +1,106 @@
+/**
+ * Replay guard: detects authentic packets that were recorded and sent again. sealing.ts describes the protocol.
+ *
+ * For each session of a sender it stores the offset of the sender's monotonic clock, and the anti-replay window of IPsec
+ * (RFC 4303 3.4.3): the highest counter and one bit for each of the last 1,024. Datagrams and streams have separate windows, since
+ * thousands of datagrams may overtake a frame that waits for its connection. Only a handshake adds a session, so no outsider can
+ * fill the memory.
+ */
+import { Generations } from './generations.ts'
+import type { Stamp } from './sealed-packet.ts'
+
+export const WINDOW_COUNT = 1024
+/** Older packets are refused. So a session may be forgotten once everything that its windows have seen is this old. */
+export const STALE_MS = 30_000
+/** Much longer than STALE_MS, to save handshakes between members that rarely talk to each other. */
+export const SESSION_LIFE_MS = 3_600_000
+
+/** `unproven`: the session is unknown, or the packet seems too old. A handshake tells which is true. */
+export type Freshness = 'fresh' | 'unproven' | 'replayed'
+
+interface Session {
+  /** The sender's clock minus that of this node. */
+  offsetMs: number
+  readonly datagrams: ReplayWindow
+  readonly streams: ReplayWindow
+}
+
+export class ReplayGuard {
+  readonly #sessions: Generations<Session>
+
+  constructor(sessionsCountMax: number) {
+    this.#sessions = new Generations(SESSION_LIFE_MS, sessionsCountMax)
+  }
+
+  get sessionsCount(): number {
+    return this.#sessions.count
+  }
+
+  get sessionsForgottenEarlyCount(): number {
+    return this.#sessions.forgottenEarlyCount
+  }
+
+  /** The sender has made this stamp just now. */
+  onProven(senderId: string, stamp: Stamp, nowMs: number): void {
+    const name = nameOf(senderId, stamp)
+    const offsetMs = stamp.seconds * 1000 - nowMs
+    const known = this.#sessions.get(name, nowMs)
+    if (known !== undefined) known.offsetMs = offsetMs
+    else
+      this.#sessions.set(
+        name,
+        { offsetMs, datagrams: new ReplayWindow(), streams: new ReplayWindow() },
+        nowMs,
+      )
+  }
+
+  judge(senderId: string, stamp: Stamp, isStream: boolean, nowMs: number): Freshness {
+    const session = this.#sessions.get(nameOf(senderId, stamp), nowMs)
+    if (session === undefined) return 'unproven'
+    // No packet comes from the future, so a later stamp shows that the sender's clock runs faster.
+    session.offsetMs = Math.max(session.offsetMs, stamp.seconds * 1000 - nowMs)
+    if (nowMs + session.offsetMs - stamp.seconds * 1000 > STALE_MS) return 'unproven'
+    return (isStream ? session.streams : session.datagrams).accept(stamp.counter) ? 'fresh' : 'replayed'
+  }
+}
+
+function nameOf(senderId: string, { session }: Stamp): string {
+  return `${session} ${senderId}`
+}
+
+export class ReplayWindow {
+  #highest: number
+  readonly #bits: Uint32Array
+
+  constructor() {
+    this.#highest = -1
+    this.#bits = new Uint32Array(WINDOW_COUNT / 32)
+  }
+
+  /** False if the counter was accepted before or is below the window. */
+  accept(counter: number): boolean {
+    if (counter > this.#highest) {
+      this.#advance(counter)
+    } else if (this.#highest - counter >= WINDOW_COUNT) {
+      return false
+    }
+    const bit = counter % WINDOW_COUNT
+    const word = bit >>> 5
+    const mask = 1 << (bit & 31)
+    if ((this.#bits[word]! & mask) !== 0) return false
+    this.#bits[word]! |= mask
+    return true
+  }
+
+  #advance(counter: number): void {
+    if (counter - this.#highest >= WINDOW_COUNT) {
+      this.#bits.fill(0)
+    } else {
+      for (let passed = this.#highest + 1; passed <= counter; passed++) {
+        const bit = passed % WINDOW_COUNT
+        this.#bits[bit >>> 5]! &= ~(1 << (bit & 31))
+      }
+    }
+    this.#highest = counter
+  }
+}

@@ -1,0 +1,63 @@
+/*
+ * Early expiry: checks that only the clock of an acting primary ends a key. The keys `t...` (strings) and `x...` (one field of a
+ * hash) always have a TTL that is longer than a run, and are never deleted. So a read at QUORUM may miss a confirmed value only
+ * if the wall clocks of the key's primaries have covered that TTL since the write.
+ */
+import { slotOf } from '../../src/store/index/hash-slot.ts'
+import type { DataMesh } from './data-mesh.ts'
+import { lineOf, type Operation } from './history.ts'
+
+export const LONG_TTL_MS = 1_800_000
+const SAMPLE_MS = 20
+/** A replica that is cut off follows the last report of its primary until their link has timed out. */
+const REPORT_LIFE_MS = 5000
+
+interface Sample {
+  readonly atMs: number
+  readonly wallMs: number
+}
+
+export class EarlyExpiry {
+  /** By key: the wall clocks of its primaries. */
+  readonly #samples: Map<string, Sample[]>
+
+  constructor(keys: readonly string[]) {
+    this.#samples = new Map(keys.map((key) => [key, []]))
+  }
+
+  watch(mesh: DataMesh): void {
+    for (const [key, samples] of this.#samples) {
+      const slot = slotOf(Buffer.from(key), 0, key.length)
+      for (const { mesh: node } of mesh.up) {
+        // A node that is recovering the slot may begin and end to serve it between two samples.
+        const isPrimary = node.roles.primaryId(slot) === node.settings.id && !node.roles.isLapsed(slot)
+        if (isPrimary) samples.push({ atMs: mesh.world.nowMs, wallMs: node.clock.wallMs() })
+      }
+    }
+    mesh.world.at(mesh.world.nowMs + SAMPLE_MS, () => this.watch(mesh))
+  }
+
+  violationsIn(history: readonly Operation[]): string[] {
+    return [...this.#samples].flatMap(([key, samples]) => {
+      const confirmed = history.filter((operation) => operation.key === key && operation.outcome === 'done')
+      const miss = confirmed.find((read) => {
+        if (read.isWrite || !read.isOrdered || !['nil', 'null'].includes(read.reply!.type)) return false
+        const write = confirmed.findLast(({ isWrite, returnedMs }) => isWrite && returnedMs < read.invokedMs)
+        if (write === undefined) return false
+        return coveredMs(samples, write.invokedMs - REPORT_LIFE_MS, read.returnedMs + SAMPLE_MS) < LONG_TTL_MS
+      })
+      return miss === undefined ? [] : `${key}: expired by no clock of a primary: ${lineOf(miss)}`
+    })
+  }
+}
+
+/** The latest minus the earliest wall time that a primary has had in this interval. */
+function coveredMs(samples: readonly Sample[], fromMs: number, untilMs: number): number {
+  let [earliestMs, latestMs] = [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY]
+  for (const { atMs, wallMs } of samples) {
+    if (atMs < fromMs || atMs > untilMs) continue
+    earliestMs = Math.min(earliestMs, wallMs)
+    latestMs = Math.max(latestMs, wallMs)
+  }
+  return latestMs - earliestMs
+}
