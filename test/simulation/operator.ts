@@ -4,8 +4,9 @@
  * A node may fail whenever the verdict is green, so the check of the history shows that green is true. While the verdict is
  * red, the operator follows its advice: `forget` for a node that will not return, `dissolve` for the younger of two meshes.
  *
- * Two events may lose writes (docs/inside/promises.md, "Not promised"). After one of them the history is not judged, but the
- * mesh must heal all the same. Two meshes must stay apart, and no node may give up its keys until the operator says so.
+ * Without persistence, two events may lose writes (docs/inside/promises.md, "Not promised"). After one of them the history is
+ * not judged, but the mesh must heal all the same.
+ * Two meshes must stay apart, and no node may give up its keys until the operator says so.
  */
 import { meshIdText } from '../../gossip/index.ts'
 import { checkUp, diagnose } from '../../src/mesh/management/diagnosis.ts'
@@ -207,10 +208,15 @@ export class Operator {
     } else if (action === 'absence') this.#sendAway(number)
     else if (action !== 'two restarts') this.#restart(number, action === 'cut-off restart')
     else if (this.#undo.size === 0 && rng.chance(0.3)) {
-      this.exception = 'a quorum of owners has restarted at once'
+      this.#allowLoss('a quorum of owners has restarted at once')
       for (const one of [number, numbers[rng.below(numbers.length)]!])
         this.#restart(one, rng.chance(0.3), false)
     }
+  }
+
+  /** Nodes with persistence lose no write by restarting, so their history is always judged. */
+  #allowLoss(reason: string): void {
+    if (this.#mesh.options.directivesOf?.(0).appendonly !== 'yes') this.exception ??= reason
   }
 
   #restart(number: number, isCutOff: boolean, mayHandOver = true): void {
@@ -230,7 +236,7 @@ export class Operator {
         (mesh.isIsolated(address) || isUnheard) &&
         mesh.nodes[number]!.node.state.config.words('seeds').length === 0
       )
-        this.exception ??= 'a node without seeds has restarted out of reach'
+        this.#allowLoss('a node without seeds has restarted out of reach')
     }
     if (way === 'SIGTERM') mesh.terminate(number, () => this.#later(this.#isOver ? 0 : awayMs, start))
     else {
