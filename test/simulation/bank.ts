@@ -45,7 +45,9 @@ export function runSwitchingBank(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const kinds = withSwitches(pick(MIXES, () => rng.random()) ?? TROUBLES)
   const bank = new Bank({ isTogether: true, switches: true, hasSmallFrames: rng.chance(SMALL_FRAMES_SHARE) })
-  // The first requests open accounts in several slots, so the mesh begins together.
+  // The first requests open accounts in several slots.
+  if (options.placement === 'spread')
+    throw new Error('The switches simulation cannot begin with --placement spread')
   return runData({ kinds, ...options, placement: options.placement ?? drawPlacement(options.seed, 1) }, bank)
 }
 

@@ -52,7 +52,7 @@ function runRounds(options: RunOptions, rng: SimulatedRandom): RunReport {
 function runSteady(options: RunOptions, rng: SimulatedRandom): RunReport {
   const { chaosMs = CHAOS_MS } = options
   const mix = options.kinds ?? MIXES[rng.below(MIXES.length)]!
-  const switches = rng.chance(SWITCHES_SHARE)
+  const switches = rng.chance(SWITCHES_SHARE) && options.placement !== 'spread'
   const placement = options.placement ?? drawPlacement(options.seed, switches ? 1 : undefined)
   const bank = (isTogether: boolean) => new Bank({ isTogether, switches, hasSmallFrames: rng.chance(0.5) })
   const workloads = [
