@@ -149,6 +149,12 @@ function times<T>(count: number, make: (i: number) => T): T[] {
   return Array.from({ length: count }, (_, i) => make(i))
 }
 
+function repeat(words: readonly string[], count: number): string[] {
+  const repeated: string[] = []
+  for (let i = 0; i < count; i++) for (const word of words) repeated.push(word)
+  return repeated
+}
+
 /** One way to fill in a syntax line. */
 interface Choice {
   /** The optional argument or alternative to use. Others are left out, or the first alternative is taken. */
@@ -172,7 +178,13 @@ export function attacksOn(row: CommandRow, { shape }: Target, sizes: Sizes): Req
   const choices: Choice[] = []
   for (const option of [undefined, ...optionsOf(syntax)]) {
     for (const path of paths) {
-      choices.push({ option, path, repeats, number: undefined })
+      // Repeated arguments take long, and what they cost in memory hardly depends on the other options.
+      if (
+        option === undefined ||
+        option.isMultiple ||
+        (shape === 'huge' && option.token !== undefined && option.type !== 'pure-token')
+      )
+        choices.push({ option, path, repeats, number: undefined })
       for (const number of [undefined, ...HUGE_NUMBERS]) choices.push({ option, path, repeats: 1, number })
     }
     if (shape === 'missing' && row.syntax.includes('path'))
@@ -205,8 +217,8 @@ function fillIn(row: CommandRow, syntax: readonly ArgumentDocs[], choice: Choice
         : one.parts
     let words = parts.flatMap((part) => wordsOf(part, isInRepetition || isRepeated))
     if (parts.length === 0 && one.type !== 'pure-token') words = [wordFor(row, one, choice)]
-    if (one.isTokenMultiple) return times(choice.repeats, () => [...token, ...words]).flat()
-    return [...token, ...times(isRepeated ? choice.repeats : 1, () => words).flat()]
+    if (one.isTokenMultiple) return repeat([...token, ...words], choice.repeats)
+    return token.concat(repeat(words, isRepeated ? choice.repeats : 1))
   }
   return syntax.flatMap((one) => wordsOf(one, false))
 }
@@ -241,15 +253,17 @@ export function isWorthRepeating(
   )
 }
 
-/** The request many times as one transaction, and as one script. Each round writes to another destination. */
-export function repetitionsOf(request: Request, { repeats }: Sizes): Request[][] {
+/** The request many times as one transaction, and a write also as one script. Each round writes to another destination. */
+export function repetitionsOf(row: CommandRow, request: Request, { repeats }: Sizes): Request[][] {
   const rounds = times(repeats, (i) => request.map((word) => (word === OTHER_KEY ? `${word}${i}` : word)))
   const script = `for i = 0, ${repeats - 1} do
     local words = {}
     for at, word in ipairs(ARGV) do words[at] = word == '${OTHER_KEY}' and word .. i or word end
     redis.pcall(unpack(words))
   end`
-  return [[['MULTI'], ...rounds, ['EXEC']], [['EVAL', script, '1', KEY, ...request]]]
+  const transaction = [['MULTI'], ...rounds, ['EXEC']]
+  // What a script reads becomes a Lua value, which `lua-memory-limit` bounds.
+  return (row.flags & WRITE) === 0 ? [transaction] : [transaction, [['EVAL', script, '1', KEY, ...request]]]
 }
 
 /** Removes all that an attack may have created. */

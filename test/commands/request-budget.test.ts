@@ -92,7 +92,7 @@ test('no command exceeds the limits with huge offsets and counts or repeated arg
         if (reply.startsWith('-')) continue
         neverAccepted.delete(row.fullName)
         if (attacks.isWorthRepeating(request, target, reply.length, SIZES))
-          for (const requests of attacks.repetitionsOf(request, SIZES)) attackTarget(requests)
+          for (const requests of attacks.repetitionsOf(row, request, SIZES)) attackTarget(requests)
       }
     }
   }

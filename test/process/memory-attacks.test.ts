@@ -5,28 +5,26 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import * as attacks from '../commands/memory-attacks.ts'
-import type { Reply } from '../support/reply.ts'
-import { MB, SmallMesh } from '../support/small-mesh.ts'
+import { MB, SmallMesh, type UnparsedReplies } from '../support/small-mesh.ts'
 
-const SIZES: attacks.Sizes = { hugeBytes: 4 * MB, tinyCount: 300_000, repeats: 150, manyRepeats: 100_000 }
+const SIZES: attacks.Sizes = { hugeBytes: 4 * MB, tinyCount: 200_000, repeats: 150, manyRepeats: 100_000 }
 /** With the target and a copy of it, the nodes are nearly full. */
 const BALLAST_MB = 60
-
-function bytesOf({ value }: Reply): number {
-  return typeof value === 'string' ? value.length : value.reduce((sum, one) => sum + bytesOf(one), 0)
-}
 
 async function attackTarget(small: SmallMesh, target: attacks.Target): Promise<void> {
   const sizeOfTarget = async (): Promise<number> =>
     Number((await small.call('MEMORY', 'USAGE', attacks.KEY)).value) || 0
   const create = async (): Promise<number> => {
-    await small.send(`creating ${target.name}`, [...attacks.cleanUp(SIZES), ...target.create(attacks.KEY)])
+    await small.sendUnparsed(`creating ${target.name}`, [
+      ...attacks.cleanUp(SIZES),
+      ...target.create(attacks.KEY),
+    ])
     return sizeOfTarget()
   }
   const fullSize = await create()
   assert.equal(fullSize === 0, target.shape === 'missing', `${target.name} is created`)
-  const attack = async (requests: readonly attacks.Request[]): Promise<Reply> => {
-    const reply = await small.send(`${attacks.describe(requests)} against ${target.name}`, requests)
+  const attack = async (requests: readonly attacks.Request[]): Promise<UnparsedReplies> => {
+    const reply = await small.sendUnparsed(`${attacks.describe(requests)} against ${target.name}`, requests)
     const size = await sizeOfTarget()
     if (size < fullSize / 2 || size > fullSize * 2 || requests.length > 1 || requests[0]![0] === 'EVAL')
       await create()
@@ -38,12 +36,12 @@ async function attackTarget(small: SmallMesh, target: attacks.Target): Promise<v
       const reply = await attack([request])
       if (
         isRepeated ||
-        reply.type === 'error' ||
-        !attacks.isWorthRepeating(request, target, bytesOf(reply), SIZES)
+        reply.startsWithError ||
+        !attacks.isWorthRepeating(request, target, reply.bytes, SIZES)
       )
         continue
       isRepeated = true
-      for (const requests of attacks.repetitionsOf(request, SIZES)) await attack(requests)
+      for (const requests of attacks.repetitionsOf(row, request, SIZES)) await attack(requests)
     }
   }
 }

@@ -1,6 +1,8 @@
 /* Three persistent nodes as in compose.yaml: `maxmemory 128mb`, and killed above 512 MB resident. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
+import net from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
@@ -12,12 +14,19 @@ import type { RespSocket } from './resp-socket.ts'
 
 export const MB = 2 ** 20
 const DEADLINE_MS = 120_000
+const LAST_REPLY = '$7\r\nthe end\r\n'
+
+export interface UnparsedReplies {
+  readonly startsWithError: boolean
+  readonly bytes: number
+}
 
 export class SmallMesh {
   readonly mesh: MeshProcesses
   readonly watcher: MemoryWatcher
   readonly #folders: readonly string[]
   #client: RespSocket | undefined
+  #replica: MeshMember | undefined
 
   private constructor(mesh: MeshProcesses, folders: readonly string[]) {
     this.mesh = mesh
@@ -48,6 +57,29 @@ export class SmallMesh {
     const replies = await this.#client.take(encoded.length, DEADLINE_MS)
     this.assertAlive(name)
     return replies[encoded.length - 1] ?? { type: 'closed', value: 'closed' }
+  }
+
+  /** The same on a new connection, for requests and replies so long that parsing them would take most of the time of a test. */
+  async sendUnparsed(name: string, requests: Iterable<readonly string[]>): Promise<UnparsedReplies> {
+    this.#replica ??= (await this.mesh.byRank())[1]!
+    const socket = net.connect(this.#replica.port, '127.0.0.1')
+    const replies = { startsWithError: false, bytes: 0 }
+    let tail = ''
+    socket.on('data', (chunk: Buffer) => {
+      if (replies.bytes === 0) replies.startsWithError = chunk.toString('latin1', 0, 1) === '-'
+      replies.bytes += chunk.length
+      tail = (tail + chunk.subarray(-LAST_REPLY.length).toString('latin1')).slice(-LAST_REPLY.length)
+      if (tail === LAST_REPLY) socket.destroy()
+    })
+    for (const words of [...requests, ['ECHO', 'the end']])
+      socket.write(
+        `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`,
+        'latin1',
+      )
+    // A node may close the connection: after a request that is too long, or a write with an unknown outcome.
+    await once(socket, 'close').catch(() => {})
+    this.assertAlive(name)
+    return replies
   }
 
   call(...request: string[]): Promise<Reply> {
