@@ -127,16 +127,8 @@ export class Node {
     this.idleMemory = new IdleMemory(memory, this.state.pressure)
     for (const { flags, number } of this.table.byNumber)
       this.state.statistics.mayBlock[number] = Number((flags & BLOCKING) !== 0)
-    const own = ownSession()
-    const call = new Call(
-      this.state,
-      this.space,
-      this.effects,
-      own,
-      this.table.rows[0]!,
-      this.table,
-      this.state.requestLimits,
-    )
+    const { effects, space, state, table } = this
+    const call = new Call(state, space, effects, ownSession(), table.rows[0]!, table, state.requestLimits)
     this.executor = new Executor(this.state, call)
     this.dispatch = new Dispatch(this.state, this.table, this.executor, this.eviction)
     this.replay = new Replay(this.state, this.table)
