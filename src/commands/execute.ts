@@ -290,8 +290,11 @@ export class Executor {
     const outer = call.space.running
     call.space.running = (row.flags & WRITE) === 0 ? 'read' : 'write'
     this.replyLimit.isRunning = true
-    row.handler(call)
-    call.space.running = outer
+    try {
+      row.handler(call)
+    } finally {
+      call.space.running = outer
+    }
     this.replyLimit.isRunning = false
     if (this.#node.scripting.long !== null) this.#noteSuspended(effectsBefore, versionBefore)
     if (call.space.changes !== changesBefore) {

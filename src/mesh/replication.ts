@@ -184,7 +184,7 @@ export class MeshReplication {
   #makeOrphans(parts: ReplicationParts): OrphanedWrites {
     return new OrphanedWrites({
       ...parts,
-      timeMs: () => parts.clock.wallMs(),
+      timeMs: () => parts.space.hlc.timeMs(parts.clock.wallMs()),
       isRepairedSince: (slot, ms) => this.repair.repaired.isSince(slot, ms, parts.roles),
     })
   }
