@@ -63,8 +63,9 @@ test('a node that restarts with an old file accepts no edge key before it has he
   mesh.start(other)
   const edge = edges.start(0)
   mesh.world.runFor(3000)
-  assert.ok(mesh.nodes[other]!.mesh.pool.context.counters.refusals.starting > 0)
-  assert.equal(edge.mesh.pool.context.counters.linksReady, 0)
+  const { linksReady, refusals } = mesh.nodes[other]!.mesh.pool.context.counters
+  assert.deepEqual([linksReady, edge.mesh.pool.context.counters.linksReady], [0, 0])
+  assert.notEqual(refusals.starting, 0)
 })
 
 for (const placement of ['auto', 'spread']) {
