@@ -332,6 +332,8 @@ test('the background scrub keeps to scrub-rate within a large value, and an idle
   const { counters } = scene.primaryOf('large').mesh.replication.scrub
   runUntil(mesh, 'the mesh is idle', isIdle, 1000)
   assert.equal(counters.passes, 0)
+  // A late cycle must not slow down a node that has nothing else to do.
+  Object.defineProperty(scene.primaryOf('large').node.state.pressure, 'share', { value: 1 / 16 })
   runUntil(mesh, 'the pass ends', () => counters.passes === 1 || !isIdle(), 50)
   assert.deepEqual([isIdle(), counters.keysEqual], [true, 1])
   assert.ok(Math.abs(counters.lastPassMs - 30_000) < 3000, `${counters.lastPassMs} ms of virtual time`)

@@ -102,9 +102,11 @@ export class Scrubber {
     return this.deepRun
   }
 
-  /** `share`: the part of its budgets that background work may use now. */
-  onTick(nowMs: number, share: number): void {
-    const { config } = this.#context.node
+  /** `pressureShare`: the part of its budgets that background work may use now. */
+  onTick(nowMs: number, pressureShare: number): void {
+    const { config, idleMode } = this.#context.node
+    // An idle node has no clients to give way to, and measures its lag so rarely that one late cycle would count for long.
+    const share = idleMode.isOn ? 1 : pressureShare
     const seconds = Math.min(nowMs - this.#tickedMs, TICK_MS_MAX) / 1000
     const budgetBytes = config.number('scrub-rate') * seconds * share
     const intervalMs = config.number('scrub-interval') * 1000
