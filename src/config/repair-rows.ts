@@ -82,8 +82,8 @@ export const repairRows = [
   {
     ...bytes,
     name: 'scrub-rate',
-    default: '1048576',
-    doc: 'Bytes per second that the background scrub of a primary reads. A key counts as at least 1 KiB, so the default covers a million small keys in 17 minutes.',
+    default: '655360',
+    doc: 'Bytes per second that the background scrub of a primary reads. A key counts as at least 1 KiB, so the default covers a million small keys in 26 minutes.',
   },
   {
     ...toggle,
