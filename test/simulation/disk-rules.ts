@@ -6,6 +6,7 @@ import type { Section } from '../../src/disk/operations.ts'
 import { LinkContext } from '../../src/transport/link-context.ts'
 import { CLOCK_RULES } from './clock-rules.ts'
 import type { DataNode } from './data-node.ts'
+import { FENCING_RULES } from './fencing-rules.ts'
 
 const logOf = ({ mesh }: DataNode) => mesh.disk!.disk.log
 
@@ -84,9 +85,13 @@ export const DISK_RULES = {
   },
 } satisfies Record<string, (node: DataNode) => void>
 
-/** Also knows the rules of clock-rules.ts. */
+/** Also knows the rules of clock-rules.ts and fencing-rules.ts. */
 export function switchOff(rule: string): (node: DataNode) => void {
-  const rules: Readonly<Record<string, (node: DataNode) => void>> = { ...DISK_RULES, ...CLOCK_RULES }
+  const rules: Readonly<Record<string, (node: DataNode) => void>> = {
+    ...DISK_RULES,
+    ...CLOCK_RULES,
+    ...FENCING_RULES,
+  }
   if (!Object.hasOwn(rules, rule))
     throw new Error(`--without: the rules are ${Object.keys(rules).join(', ')}`)
   return rules[rule]!

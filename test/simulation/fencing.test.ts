@@ -335,7 +335,7 @@ test('random freezes fail a seed without fencing', () => {
       size: 3,
       chaosMs: 15_000,
       kinds: ['freeze'],
-      onNode: FENCING_RULES['late-writes-are-fenced'],
+      without: 'late-writes-are-fenced',
     }).violations.length > 0
   assert.ok(Array.from({ length: 40 }, (_, seed) => seed + 1).some(failsAt))
 })
