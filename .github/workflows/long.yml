@@ -16,8 +16,8 @@ jobs:
       fail-fast: false
       matrix:
         # test/tidy/release.test.ts compares this list with test/tiers/table.ts.
-        part: [test/, quick, system, disk-bytes, data, bank, switches, together, scenarios, changes, busy, operator, forgetting,
-          leases, tracking, edges, power, rules, kpi, soak, 'soak:tls-disk', 'soak:bullmq', blackouts]
+        part: [test/, quick, system, disk-bytes, data, bank, switches, scenarios, changes, busy, operator, forgetting,
+          leases, tracking, edges, power, rules, kpi, soak, 'soak:tls-disk', 'soak:spread', 'soak:bullmq', blackouts]
     runs-on: ubuntu-latest
     container:
       image: node:24-bookworm

@@ -30,7 +30,8 @@ test('every test that a promise names exists', () => {
   const named = [...TEXT.matchAll(NAMED)]
   const missing = named.filter(([, file, name]) => {
     const text = existsSync(path.join(ROOT, file!)) ? withoutBreaks(readText(file!)) : ''
-    return !text.includes(`'${withoutBreaks(name!)}'`)
+    // A test that runs once for each placement has the placement behind its name.
+    return !text.includes(`'${withoutBreaks(name!)}'`) && !text.includes(`\`${withoutBreaks(name!)}: $`)
   })
   assert.deepEqual(
     missing.map(([found]) => found),
