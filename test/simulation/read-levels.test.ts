@@ -36,7 +36,9 @@ test('a write that is still on its way to the replicas is not reported as missin
   mesh.start(primary)
   runUntil(mesh, 'a new primary serves', () => mesh.isCalm)
   const successor = mesh.nodes.findIndex((node) => node!.mesh.roles.roles[0] === SERVING)
-  const { management, replication } = mesh.nodes[successor]!.mesh
+  const { replication } = mesh.nodes[successor]!.mesh
+  // A replica reads its own copy at once, and asks the primary over the network.
+  const { management } = mesh.nodes[(successor + 1) % 3]!.mesh
   // The first QUORUM read after a failover rewrites the key under the new term.
   at(successor).send('GET visits')
   runUntil(mesh, 'the key is rewritten', () => replication.readIndex.counters.renewed > 0, 0.05)
