@@ -188,7 +188,7 @@ export class Executor {
     const before = session.writer.length
     if (this.admitsQueued(session, row, args) && this.#fitsBudget(session, row, args))
       this.serve(session, row, args, false)
-    if (!isStoppable(row, args)) call.budget.countReply(session.writer.length - before)
+    if (!isStoppable(row, args)) call.budget.countOutput(session.writer.length - before)
     call.args = outerArgs
     call.row = outerRow
     call.mayBlock = true

@@ -12,8 +12,8 @@
  *   3. Everything else counts towards `request-memory-limit`. A command that allocates more than the size of its arguments calls
  *      `reserve` before its first change. If the budget is too small, `reserve` throws, and the executor replies with an error.
  *   4. A transaction or script is one request. Before each of its commands the executor measures what the earlier ones have used:
- *      the growth of the store, the effects that wait for replication, or the replies that rule 2 could not stop, whichever is most.
- *      No command has to cooperate. Once a write has been refused, all further ones are, and a mesh rolls the request back if that
+ *      the growth of the store, the effects that wait for replication, or the messages and the replies that rule 2 could not stop,
+ *      whichever is most. Once a write has been refused, all further ones are, and a mesh rolls the request back if that
  *      is safe (scripting/endless-script.ts).
  *   5. The requests that another node forwards in one frame run without a pause, so nothing is sent in between. Once their effects or
  *      replies exceed the same limit, the further writes of the frame get -TRYAGAIN (dispatch.ts).
@@ -47,7 +47,7 @@ export class RequestBudget {
   readonly #effects: EffectLog
   /** By the earlier commands of a transaction or script. */
   #usedBytes = 0
-  #replyBytes = 0
+  #outputBytes = 0
   #storeBytesAtStart = 0
   #changesAtStart = 0
   #effectBytesAtStart = 0
@@ -69,7 +69,7 @@ export class RequestBudget {
   beginRequest(): void {
     this.isExceeded = false
     this.#usedBytes = 0
-    this.#replyBytes = 0
+    this.#outputBytes = 0
     this.#storeBytesAtStart = this.#space.usedBytes()
     this.#changesAtStart = this.#space.changes
     this.#effectBytesAtStart = this.#effects.recordedBytes
@@ -80,13 +80,13 @@ export class RequestBudget {
     if (this.limits.memoryBytesMax === Number.POSITIVE_INFINITY) return true
     const growthBytes = this.#space.usedBytes() - this.#storeBytesAtStart
     const effectBytes = this.#effects.recordedBytes - this.#effectBytesAtStart
-    this.#usedBytes = Math.max(growthBytes, effectBytes, this.#replyBytes)
+    this.#usedBytes = Math.max(growthBytes, effectBytes, this.#outputBytes)
     return !this.isExceeded && this.#usedBytes <= this.limits.memoryBytesMax
   }
 
-  /** A command of a transaction has added a reply that the reply limit could not have stopped. */
-  countReply(bytes: number): void {
-    this.#replyBytes += bytes
+  /** A command of a transaction or script has published a message, or added a reply that the reply limit could not have stopped. */
+  countOutput(bytes: number): void {
+    this.#outputBytes += bytes
   }
 
   /** Stops the command unless it may allocate so many more bytes. Call it only before the first change. */

@@ -4,9 +4,15 @@
  */
 
 import { type GossipEvent, heartbeatChannel, type Membership } from '../../gossip/index.ts'
+import { shareOf } from '../config/index.ts'
 import { decodeNodeMeta } from '../routing/peer-status.ts'
 import { HeldMessages } from '../routing/pubsub/held-messages.ts'
-import type { Hearing, MessageCounts, MessageFrame } from '../routing/pubsub/message-queues.ts'
+import {
+  type Hearing,
+  type MessageCounts,
+  type MessageFrame,
+  QUEUE_BYTES_MAX,
+} from '../routing/pubsub/message-queues.ts'
 import { countsOf, filterMessages, PubsubRelay } from '../routing/pubsub/pubsub-relay.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { Channels } from '../session/channels.ts'
@@ -44,6 +50,12 @@ export class MeshPubsub {
       toEdges: (frame) => this.#toEdges(frame),
       wake: ports.wake,
     })
+    const { config } = ports.node.state
+    const followMemory = (): void => {
+      this.relay.queues.limits.queueBytes = shareOf(config.memoryBytes, 1 / 8, QUEUE_BYTES_MAX)
+    }
+    followMemory()
+    config.onChange('maxmemory', followMemory)
     this.channel = new MeshChannel({
       cluster: settings.cluster,
       selfId: settings.id,

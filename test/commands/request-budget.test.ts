@@ -131,6 +131,16 @@ test('without replicas, a transaction or script that exceeds its budget keeps it
   assert.equal(stage.say('EXISTS', 'k1', 'k4'), ':1\r\n')
 })
 
+test('the messages that a script publishes count towards its budget', () => {
+  const { primary } = new Pair(SMALL)
+  const script =
+    "for i = 1, tonumber(ARGV[2]) do redis.call(ARGV[1], 'channel', string.rep('x', 100000)) end return 1"
+  for (const command of ['PUBLISH', 'SPUBLISH']) {
+    assert.equal(primary.sayList(['EVAL', script, '0', command, '5']), ':1\r\n')
+    assert.match(primary.sayList(['EVAL', script, '0', command, '50']), OVER_BUDGET)
+  }
+})
+
 test('RESTORE counts what a short payload becomes in the store', () => {
   const source = new NodeStage()
   source.sayList(['SADD', 'set', ...Array.from({ length: 50_000 }, (_, i) => String(i))])

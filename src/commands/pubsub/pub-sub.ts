@@ -105,6 +105,7 @@ function publish(call: Call): void {
   const { args, reply } = call
   const session = call.session.caller ?? call.session
   const { channels, relay } = call.node
+  call.budget.countOutput(messageBytesOf(args))
   if (relay !== null) relay.publish(session, args)
   if (!channels.hasListeners && !channels.remote.hasListeners) {
     reply.integer(0)
@@ -120,12 +121,17 @@ function publishToShard(call: Call): void {
   const { args, reply } = call
   const session = call.session.caller ?? call.session
   const { channels, relay } = call.node
+  call.budget.countOutput(messageBytesOf(args))
   relay?.publishToShard(session, args)
   if (channels.shardChannelCount === 0 && channels.remote.byName.shard.size === 0) return reply.integer(0)
   const channel = args.text(1)
   const receivers = channels.publishToShard(channel, args.bytes, args.starts[2]!, args.ends[2]!)
   reply.integer(receivers + channels.remote.countOf('shard', channel))
   channels.slow.holdBack(session)
+}
+
+function messageBytesOf({ ends, starts }: Call['args']): number {
+  return ends[1]! - starts[1]! + ends[2]! - starts[2]!
 }
 
 function listActive(call: Call, kind: Kind): void {

@@ -8,8 +8,11 @@
  */
 import type { Session } from '../../session/session.ts'
 
+/** On a node with a memory limit, the limit of a queue is a share of that memory. */
+export const QUEUE_BYTES_MAX = 256 * 2 ** 20
+
 export class MessageQueues {
-  limits: MessageQueueLimits = { windowBytes: 2 ** 20, queueBytes: 256 * 2 ** 20, timeoutMs: 2000 }
+  limits: MessageQueueLimits = { windowBytes: 2 ** 20, queueBytes: QUEUE_BYTES_MAX, timeoutMs: 2000 }
   readonly #ports: MessageQueuePorts
   readonly #onSent: (frame: MessageFrame, isTaken: boolean) => void
   readonly #queues = new Map<string, MessageQueue>()
