@@ -111,7 +111,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The clock of a node differs from the others, so keys expire early or late while it is their primary.
-          runbook: docs/inside/clocks.md
+          runbook: docs/run/trouble/clock-skew.md
       - alert: HyperCacheCertificateExpires
         expr: hypercache_dist_certificate_days_left < 7
         labels: { severity: warning }

@@ -9,7 +9,8 @@
  *   1. If the configured value differs from the record, the node ignores this override from now on. Removing the directive from
  *      the configuration is a change too. A new CONFIG SET has a new version, and wins again.
  *   2. A node also ignores the override if another node has changed to the value that this node has configured. That covers nodes
- *      which have no record of the old configuration: new members and edge nodes.
+ *      which have no record of the old configuration: new members and edge nodes. It does not apply to a node that was already
+ *      running with that value when the override was set.
  *   3. A configuration that has changed to the value of the override (CONFIG REWRITE) supersedes nothing.
  * The override stays in the catalog. A node that still runs with the old configuration must not fall back to that.
  *
@@ -28,24 +29,31 @@ export interface ConfigRecord {
   readonly replaced: string
   readonly latest: string
   readonly ignoresOverride: boolean
+  /** The latest configured value is known to be older than the override. */
+  readonly predatesOverride: boolean
 }
 
 export interface ConfiguredValue {
   readonly hash: string
   readonly equalsOverride: boolean
+  /** This process had already joined its mesh when it first heard of the override. */
+  readonly predatesOverride: boolean
 }
 
 /** `own` and `all`: the stored records for this directive, also those of older overrides. */
 export function nextRecord(
   version: number,
-  { equalsOverride, hash }: ConfiguredValue,
+  { equalsOverride, hash, predatesOverride: isRunningLonger }: ConfiguredValue,
   own: ConfigRecord | undefined,
   all: readonly ConfigRecord[],
 ): ConfigRecord {
   const last = own?.version === version ? own : undefined
   if (last?.ignoresOverride) return { ...last, latest: hash }
-  if (!equalsOverride) {
-    if (last !== undefined && last.latest !== hash) return { ...last, latest: hash, ignoresOverride: true }
+  const predatesOverride =
+    last === undefined ? isRunningLonger : last.predatesOverride && last.latest === hash
+  if (!equalsOverride && !predatesOverride) {
+    if (last !== undefined && last.latest !== hash)
+      return { ...last, latest: hash, ignoresOverride: true, predatesOverride }
     // A node that has never set the directive keeps the override when another node removes it: it may be its only password.
     const mayFollowOthers = last === undefined || hash !== UNSET
     const changed = all.find(
@@ -53,17 +61,30 @@ export function nextRecord(
     )
     if (mayFollowOthers && changed !== undefined) return changed
   }
-  return { version, replaced: hash, latest: hash, ignoresOverride: false }
+  return { version, replaced: hash, latest: hash, ignoresOverride: false, predatesOverride }
 }
 
-export function encodeRecord({ ignoresOverride, latest, replaced, version }: ConfigRecord): string {
-  return `${version} ${replaced} ${latest} ${ignoresOverride ? 'ignores' : 'follows'}`
+export function encodeRecord({
+  ignoresOverride,
+  latest,
+  predatesOverride,
+  replaced,
+  version,
+}: ConfigRecord): string {
+  if (ignoresOverride) return `${version} ${replaced} ${latest} ignores`
+  return `${version} ${replaced} ${latest} ${predatesOverride ? 'predates' : 'follows'}`
 }
 
 /** Undefined: the text is no record. */
 export function decodeRecord(text: string): ConfigRecord | undefined {
   const [, version, replaced, latest, state] =
-    /^(\d{1,16}) (\w{1,32}) (\w{1,32}) (ignores|follows)$/.exec(text) ?? []
+    /^(\d{1,16}) (\w{1,32}) (\w{1,32}) (ignores|follows|predates)$/.exec(text) ?? []
   if (replaced === undefined || latest === undefined) return undefined
-  return { version: Number(version), replaced, latest, ignoresOverride: state === 'ignores' }
+  return {
+    version: Number(version),
+    replaced,
+    latest,
+    ignoresOverride: state === 'ignores',
+    predatesOverride: state === 'predates',
+  }
 }

@@ -50,6 +50,8 @@ export class MeshDirectives implements DirectivePeers {
   /** By directive: the last configured value that was hashed. The hash of a secret is slow. */
   readonly #hashes = new Map<Directive, { readonly text: string; readonly hash: string }>()
   #hasUnsavedRecords = false
+  /** By directive: the version of the override that this process found when it joined its mesh. */
+  readonly #versionsAtStart = new Map<Directive, number>()
 
   constructor(parts: DirectivesParts) {
     const { config } = parts.node.state
@@ -127,7 +129,12 @@ export class MeshDirectives implements DirectivePeers {
     const name = `${row.name} ${settings.id}`
     const stored = entries.find((entry) => entry.name === name)?.source ?? ''
     const own = decodeRecord(stored)
-    const configured = { hash: this.#hashOf(row), equalsOverride: config.configured(row) === override.source }
+    if (!users.isKnown) this.#versionsAtStart.set(row, override.version)
+    const configured = {
+      hash: this.#hashOf(row),
+      equalsOverride: config.configured(row) === override.source,
+      predatesOverride: this.#versionsAtStart.get(row) !== override.version,
+    }
     const record = nextRecord(
       override.version,
       configured,

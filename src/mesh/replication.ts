@@ -16,7 +16,7 @@ import type { MeshContext } from '../replication/ownership/context.ts'
 import { PastOwners } from '../replication/ownership/past-owners.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { OrphanedWrites, type OrphanedWritesParts } from '../replication/reads/orphaned-writes.ts'
-import { ReadIndex } from '../replication/reads/read-index.ts'
+import { ReadIndex, type ReadIndexParts } from '../replication/reads/read-index.ts'
 import { ReadRepair } from '../replication/reads/read-repair.ts'
 import { ImportRoom } from '../replication/rebalance/import-room.ts'
 import { ImportingSlots } from '../replication/rebalance/importing-slots.ts'
@@ -138,12 +138,7 @@ export class MeshReplication {
     this.repair = this.#makeRepair(parts)
     this.scrub = new Scrubber(parts)
     this.orphans = this.#makeOrphans(given)
-    this.readIndex = new ReadIndex({
-      ...parts,
-      orphans: this.orphans,
-      readRepair: this.readRepair,
-      resolvePossiblyDeleted: (key, done) => this.repair.zombieCheck.resolve([key], done),
-    })
+    this.readIndex = this.#makeReadIndex(parts)
     this.transfer = new LeadershipTransfer({
       ...parts,
       readIndex: this.readIndex,
@@ -178,6 +173,17 @@ export class MeshReplication {
       },
       takeOver: (start, end, servers) => this.transfer.takeOver(start, end, servers),
       isYielding: (holder) => this.transfer.isYielding(holder),
+    })
+  }
+
+  #makeReadIndex(
+    parts: Omit<ReadIndexParts, 'orphans' | 'readRepair' | 'resolvePossiblyDeleted'>,
+  ): ReadIndex {
+    return new ReadIndex({
+      ...parts,
+      orphans: this.orphans,
+      readRepair: this.readRepair,
+      resolvePossiblyDeleted: (key, done) => this.repair.zombieCheck.resolve([key], done),
     })
   }
 

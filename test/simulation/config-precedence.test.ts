@@ -83,6 +83,17 @@ test('nodes that got the new configuration before any other node follow when one
   assert.equal(connect(scene.mesh, edges.nodes[0]!).call('CONFIG GET timeout'), '["timeout", "300"]')
 })
 
+test('a CONFIG SET outlasts a change at another node to the value that this node had before it', () => {
+  const directives: Directives = { timeout: '100' }
+  const scene = new DiskScene({ directives })
+  directives.timeout = '300'
+  for (const number of [1, 2]) restartOne(scene, number)
+  scene.call('CONFIG SET timeout 200')
+  restartOne(scene, 1)
+  restartOne(scene, 0)
+  assert.equal(valuesOf(scene, 'timeout'), '300 200 200')
+})
+
 test('doctor warns of an overridden password, and a restart of all nodes with a new one ends the old one', () => {
   for (const rules of [[], ['ACL SETUSER default -flushall']]) {
     const directives: Directives = { ...MESH_SECRET, requirepass: 'the-first-password' }

@@ -80,7 +80,10 @@ for (const [name, directives] of Object.entries(CONFIGURATIONS)) {
       const client = at(coordinator)
       mesh.world.pause(mesh.addresses[primary]!)
       client.send(`SET ${key} old`)
-      awaitUnknownOutcome(mesh, client)
+      assert.ok(
+        awaitUnknownOutcome(mesh, client) < 2700,
+        'the new term fences the write before its deadline does',
+      )
       assert.doesNotMatch(at(coordinator).call(later), /^-/)
       mesh.world.runFor(frozenMs)
       mesh.world.resume(mesh.addresses[primary]!)
