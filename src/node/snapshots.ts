@@ -37,13 +37,16 @@ interface OpenSnapshot {
 
 /** The reader id of this node's own clients. No peer has an empty id. */
 export const THIS_NODE = ''
+/** Each snapshot may hold one value of any size beyond its share of `bytesMax`, so a small node allows fewer at a time. */
+const COUNT_MAX = 4
+const NODE_BYTES_PER_SNAPSHOT = 512 * 2 ** 20
 const TOO_MANY = 'too many snapshots are open on the primary: wait until another export has finished'
 const UNKNOWN =
   'the primary no longer has the snapshot: it has restarted, or the snapshot was not read in time'
 
 export class Snapshots implements SnapshotHooks, SnapshotSource {
   /** `bytesMax` is shared equally by the open snapshots. `idleMs` is longer than the time for which a client may stall. */
-  readonly limits = { countMax: 4, bytesMax: 0, idleMs: 90_000 }
+  readonly limits = { countMax: COUNT_MAX, bytesMax: 0, idleMs: 90_000 }
   readonly counters = { refused: 0, overflowed: 0 }
   readonly #node: NodeState
   readonly #open = new Map<number, OpenSnapshot>()
@@ -55,6 +58,8 @@ export class Snapshots implements SnapshotHooks, SnapshotSource {
     this.#lastId = Number.parseInt(node.runId.slice(0, 8), 16)
     const followMemory = (): void => {
       this.limits.bytesMax = shareOf(node.config.memoryBytes, 1 / 8, 256 * 2 ** 20)
+      const count = Math.floor(node.config.memoryBytes / NODE_BYTES_PER_SNAPSHOT)
+      this.limits.countMax = Math.max(1, Math.min(COUNT_MAX, count))
     }
     followMemory()
     node.config.onChange('maxmemory', followMemory)

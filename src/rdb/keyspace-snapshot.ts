@@ -227,15 +227,18 @@ class RecordBuffer {
   largestRecordBytes = 0
   /** By database: the run of records that is still growing. */
   readonly #openRuns = new Map<number, ByteWriter>()
-  #finished: Buffer[] = []
+  /** `writer` owns the bytes of a large record, until they have been read. */
+  #finished: { bytes: Buffer; readonly writer?: ByteWriter }[] = []
 
   addRaw(records: Buffer): void {
-    this.#finished.push(records)
+    this.#finished.push({ bytes: records })
     this.length += records.length
     this.largestRecordBytes = Math.max(this.largestRecordBytes, records.length)
   }
 
   addEntry(database: number, space: Keyspace, ref: number): void {
+    const entryBytes = space.entries.bytesOf(ref)
+    if (entryBytes >= SCAN_BYTES) return this.#addLargeEntry(database, space, ref, entryBytes)
     let run = this.#openRuns.get(database)
     if (run === undefined) this.#openRuns.set(database, (run = new ByteWriter()))
     const before = run.length
@@ -249,15 +252,28 @@ class RecordBuffer {
     if (run.length >= SCAN_BYTES) this.#finish(run)
   }
 
+  /** Growing a run and then copying it would take four times the memory of the record, which a small node does not have. */
+  #addLargeEntry(database: number, space: Keyspace, ref: number, entryBytes: number): void {
+    const writer = new ByteWriter()
+    writer.reserve(entryBytes)
+    writer.u8(OPCODE.database)
+    writeLength(writer, database)
+    writeRecord(space, ref, writer)
+    this.#finished.push({ bytes: writer.bytes.subarray(0, writer.length), writer })
+    this.length += writer.length
+    this.largestRecordBytes = Math.max(this.largestRecordBytes, writer.length)
+  }
+
   take(bytesMax: number): Buffer {
     for (const run of this.#openRuns.values()) this.#finish(run)
-    const parts: Buffer[] = []
-    for (let left = bytesMax; left > 0 && this.#finished.length > 0; left -= parts.at(-1)!.length) {
-      const first = this.#finished.shift()!
-      parts.push(first.subarray(0, left))
-      if (first.length > left) this.#finished.unshift(first.subarray(left))
+    const bytes = Buffer.allocUnsafe(Math.min(bytesMax, this.length))
+    for (let at = 0; at < bytes.length; ) {
+      const first = this.#finished[0]!
+      const count = first.bytes.copy(bytes, at)
+      at += count
+      first.bytes = first.bytes.subarray(count)
+      if (first.bytes.length === 0) this.#finished.shift()!.writer?.release()
     }
-    const bytes = Buffer.concat(parts)
     this.length -= bytes.length
     if (this.length === 0) this.largestRecordBytes = 0
     return bytes
@@ -270,7 +286,7 @@ class RecordBuffer {
   }
 
   #finish(run: ByteWriter): void {
-    if (run.length > 0) this.#finished.push(run.copy())
+    if (run.length > 0) this.#finished.push({ bytes: run.copy() })
     run.release()
   }
 }

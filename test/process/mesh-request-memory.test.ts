@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { MB, SmallMesh } from '../support/small-mesh.ts'
+import { launch, outputOf, scratchFile } from '../transfer/servers.ts'
 
 const OPTIONS = { timeout: 600_000 }
 const ONE_MB = 'v'.repeat(MB)
@@ -86,3 +87,16 @@ test(
     t.diagnostic(`peaks: ${small.watcher.describe()}`)
   },
 )
+
+test('several exports of the largest collections kill no node', OPTIONS, async (t) => {
+  const small = await SmallMesh.start(t, 'auto')
+  for (const key of ['a', 'b'])
+    await small.send(
+      'RPUSH',
+      times(56, () => ['RPUSH', key, ONE_MB]),
+    )
+  const [primary] = await small.mesh.byRank()
+  await Promise.all(times(2, () => outputOf(launch('export', primary!, scratchFile(t)))))
+  small.assertAlive('the exports')
+  t.diagnostic(`peaks: ${small.watcher.describe()}`)
+})

@@ -243,14 +243,10 @@ test('a deferred write of a frame that was given up does not run with a later fe
     request(id, verb, fields, body, deadlineMs, verb.name === 'forward' ? lose : callback, ...range)
   }
   client.write(
-    Buffer.concat(
-      [`STRLEN ${long}`, `GETSET ${long} ${'y'.repeat(300_000)}`, `SET ${key} old`].map((line) =>
-        encodeRequest(line.split(' ')),
-      ),
-    ),
+    Buffer.concat([`GETSET ${long} y`, `SET ${key} old`].map((line) => encodeRequest(line.split(' ')))),
   )
-  const replies = [client.take(), client.take(), client.take()]
-  assert.match(replies[2]!, /^-TIMEOUT /)
+  for (const reply of [client.take(), client.take()]) assert.match(reply, /^-TIMEOUT /)
+  assert.equal(mesh.nodes[primary]!.mesh.routing.requests.backlog.count, 1)
   at(primary).call(`SET ${key} new`)
   client.call(`GET ${long}`)
   settle(mesh)
