@@ -476,7 +476,7 @@ export class MeshNode implements MeshParts {
       isMember: (id) => this.members.isMember(id),
       isWritten: () => this.membership.identity.stage === 'written',
       onReady: (peerId) => this.peerStatuses.onReady(peerId) && this.onMembers(false),
-      waitingSlots: () => this.routing.parking.slots,
+      waitingSlots: () => this.routing.awaitedSlots,
       mayBeReplaced: () => {
         this.routing.lease.look()
         return this.routing.lease.isOver

@@ -153,6 +153,13 @@ export class MeshRouting {
     backlog.limits.heldBytes = shareOf(bytes, 1 / 32, 64 * 2 ** 20)
   }
 
+  /** The slots whose recovery a client waits for. */
+  get awaitedSlots(): Set<number> {
+    const { slots } = this.parking
+    for (const slot of this.requests.fencing.awaitedSlots) slots.add(slot)
+    return slots
+  }
+
   /** Resumes requests parked for these slots: the slots have recovered, or have another primary. */
   release(slots: readonly number[]): void {
     if (!this.parking.isIdle) this.parking.release(new Set(slots))

@@ -382,11 +382,10 @@ export class Forwards {
     if (this.#abandonedFrame === 0 || isAfter(frame.number, this.#abandonedFrame))
       this.#abandonedFrame = frame.number
     for (const { clientFlags } of writes) this.order.holdUntilReplies(clientOf(clientFlags))
-    this.#ports.fences.whenFenced(
-      frame.peerId,
-      Math.max(frame.permitExpiresMs, this.#fetchExpiresMs),
-      callback,
-    )
+    const expiresMs = Math.max(frame.permitExpiresMs, this.#fetchExpiresMs)
+    const areSlotsKnown = writes.every(({ isOneKey, isOneSlot }) => isOneKey || isOneSlot)
+    const slots = areSlotsKnown ? writes.map(({ slot }) => slot) : null
+    this.#ports.fences.whenFenced(frame.peerId, expiresMs, slots, callback)
   }
 
   /** The peer has run no frame after `lastTaken` and never will: send them all again, in order. */

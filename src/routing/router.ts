@@ -474,6 +474,8 @@ export class Router implements RequestRouter {
     // A message arrives at most once.
     const item = describe(forwards.items.take(), session, slot, isMessage(row) || row.mayWrite(args))
     item.isOneKey = row.keys.first !== 0 && row.keys.first === row.keys.last && row.findKeys === undefined
+    // In a spread mesh the keys of any other request have been read by now.
+    item.isOneSlot = !item.isOneKey && !roles.isTogether && isOneSlot(this.#keys.slots, slot)
     item.isPlain = isPlain(row) && !isMessage(row)
     if (session.replyMode === 'on') {
       item.place = session.connection.reserveReply()

@@ -8,7 +8,7 @@ const fencingOf = ({ mesh }: DataNode) => mesh.routing.requests.fencing
 
 export const FENCING_RULES = {
   'reports-wait-for-fence'(node) {
-    fencingOf(node).whenFenced = (_peerId, _expiresMs, callback) => callback()
+    fencingOf(node).whenFenced = (_peerId, _expiresMs, _slots, callback) => callback()
   },
   'permits-expire'(node) {
     const fencing = fencingOf(node)

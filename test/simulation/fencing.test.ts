@@ -99,7 +99,13 @@ for (const [name, directives] of Object.entries(CONFIGURATIONS)) {
     client.send(`SETRANGE ${key} 0 ${'x'.repeat(2 ** 20)}`)
     mesh.world.runFor(10)
     mesh.crash(primary, false)
-    assert.ok(awaitUnknownOutcome(mesh, client) < 1000)
+    const killedMs = mesh.world.nowMs
+    awaitUnknownOutcome(mesh, client)
+    assert.equal(at(replica).call(`SET ${key} new`), '+OK')
+    assert.ok(
+      mesh.world.nowMs - killedMs < 500,
+      `the key was unavailable for ${mesh.world.nowMs - killedMs} ms`,
+    )
     assert.equal(mesh.nodes[replica]!.mesh.routing.requests.fencing.counters.byTerm, 1)
   })
 

@@ -18,8 +18,8 @@
  *   4. The coordinator reports an unknown outcome only after it has made sure that one of these conditions fails for good:
  *        deadline   the whole window of the permit has elapsed on its own clock
  *        link       the primary has acknowledged `revoke-permits`
- *        term       a quorum has confirmed other nodes as the primaries of all slots. The old primary can then commit a write
- *                   only after a new recovery.
+ *        term       a quorum has confirmed other nodes as the primaries of the write's slots. The old primary can then
+ *                   commit it only after a new recovery.
  *
  * The deadline needs no communication, so it works for an isolated coordinator. The other two keep failover fast, and the term
  * also protects against a suspended virtual machine, whose monotonic clock stands still.
@@ -35,7 +35,7 @@
  *   A        thaws, recovers its slots, and serves in generation 5. The frame has generation 4, so `SET k old` is refused.
  */
 import type { MeshContext } from '../../replication/ownership/context.ts'
-import { SERVING } from '../../replication/ownership/slot-roles.ts'
+import { RECOVERING, SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { ReadIndex } from '../../replication/reads/read-index.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -52,6 +52,9 @@ const CLOCK_RATE_MIN = 0.96
 const TOKEN_INTERVAL_MS = 1000
 /** How often a coordinator looks for a node that can confirm a fence. */
 const PROBE_INTERVAL_MS = 5
+/** A probe for many slots costs about a millisecond, which the recovery that it waits for needs more. */
+const LARGE_PROBE_INTERVAL_MS = 50
+const FEW_SLOTS_MAX = 1024
 /** In a list of slots: every slot, under the joint claim of a primary with `placement together`. */
 const ALL_SLOTS: readonly number[] = []
 
@@ -77,8 +80,10 @@ interface Probe {
   readonly peerId: string
   readonly callbacks: (() => void)[]
   expiresMs: number
-  /** The slots for which no other primary is confirmed yet; null: all of them. */
-  unconfirmed: Set<number> | null
+  /** The slots of these writes for which no other primary is confirmed yet. */
+  readonly unconfirmed: Set<number>
+  /** The slots of some write are not known, and have yet to be added to `unconfirmed`: all of them. */
+  needsAllSlots: boolean
   /** The nodes whose reply is outstanding. */
   readonly asked: Set<string>
   isFenced: boolean
@@ -86,6 +91,8 @@ interface Probe {
 
 export class Fencing {
   readonly counters = { byDeadline: 0, byLink: 0, byTerm: 0 }
+  /** Recovering slots that a probe waits for. They are recovered first, like those of parked requests. */
+  readonly awaitedSlots = new Set<number>()
   readonly #parts: FencingParts
   /** By slot: the generation that began with its last recovery. */
   readonly #recoveredIn = new Float64Array(SLOT_COUNT)
@@ -105,6 +112,8 @@ export class Fencing {
   onTick(nowMs: number): void {
     if (nowMs < this.#tokenDueMs) return
     this.#tokenDueMs = nowMs + TOKEN_INTERVAL_MS
+    // Probes that still wait name their slots again.
+    this.awaitedSlots.clear()
     this.#parts.pool.context.fencingTokenSerial++
   }
 
@@ -114,6 +123,7 @@ export class Fencing {
     this.#lastRecoveredIn = generation
     if (slots.length === SLOT_COUNT) this.#recoveredIn.fill(generation)
     else for (const slot of slots) this.#recoveredIn[slot] = generation
+    if (this.awaitedSlots.size > 0) for (const slot of slots) this.awaitedSlots.delete(slot)
     this.#parts.pool.announceFencingToken()
   }
 
@@ -145,22 +155,25 @@ export class Fencing {
 
   /**
    * Calls `callback` once no write that was sent to the peer so far can start, perhaps within the call. `expiresMs` is that of
-   * the latest permit of the writes in question.
+   * the latest permit of the writes in question, and `slots` are theirs; null: they may use any slot.
    */
-  whenFenced(peerId: string, expiresMs: number, callback: () => void): void {
+  whenFenced(peerId: string, expiresMs: number, slots: readonly number[] | null, callback: () => void): void {
+    if (this.#parts.clock.monotonicMs() >= expiresMs) return callback()
+    const probe = this.#starting.get(peerId) ?? this.#startProbe(peerId)
+    probe.expiresMs = Math.max(probe.expiresMs, expiresMs)
+    probe.callbacks.push(callback)
+    if (slots === null) probe.needsAllSlots = true
+    else for (const slot of slots) probe.unconfirmed.add(slot)
+  }
+
+  #startProbe(peerId: string): Probe {
     const { clock } = this.#parts
-    if (clock.monotonicMs() >= expiresMs) return callback()
-    const starting = this.#starting.get(peerId)
-    if (starting !== undefined) {
-      starting.expiresMs = Math.max(starting.expiresMs, expiresMs)
-      starting.callbacks.push(callback)
-      return
-    }
     const probe: Probe = {
       peerId,
-      callbacks: [callback],
-      expiresMs,
-      unconfirmed: null,
+      callbacks: [],
+      expiresMs: 0,
+      unconfirmed: new Set(),
+      needsAllSlots: false,
       asked: new Set(),
       isFenced: false,
     }
@@ -169,6 +182,7 @@ export class Fencing {
       this.#starting.delete(peerId)
       this.#poll(probe)
     })
+    return probe
   }
 
   #poll(probe: Probe): void {
@@ -181,7 +195,8 @@ export class Fencing {
       const isReachable = primaryId === selfId || pool.isUp(primaryId)
       if (primaryId !== probe.peerId && isReachable) this.#askPrimary(probe, primaryId, slots, leftMs)
     }
-    clock.after(Math.min(PROBE_INTERVAL_MS, leftMs), () => this.#poll(probe))
+    const intervalMs = probe.unconfirmed.size > FEW_SLOTS_MAX ? LARGE_PROBE_INTERVAL_MS : PROBE_INTERVAL_MS
+    clock.after(Math.min(intervalMs, leftMs), () => this.#poll(probe))
   }
 
   #unconfirmedByPrimary(probe: Probe): Map<string, readonly number[]> {
@@ -190,7 +205,8 @@ export class Fencing {
       const primaryId = roles.primaryId(0)
       return new Map(primaryId === undefined ? [] : [[primaryId, ALL_SLOTS]])
     }
-    probe.unconfirmed ??= new Set(roles.primaries.keys())
+    if (probe.needsAllSlots) for (const slot of roles.primaries.keys()) probe.unconfirmed.add(slot)
+    probe.needsAllSlots = false
     const byPrimary = new Map<string, number[]>()
     for (const slot of probe.unconfirmed) {
       const primaryId = roles.primaryId(slot)
@@ -218,8 +234,8 @@ export class Fencing {
     const onResult = (isConfirmed: boolean): void => {
       probe.asked.delete(primaryId)
       if (!isConfirmed) return
-      for (const slot of slots) probe.unconfirmed!.delete(slot)
-      if (slots === ALL_SLOTS || probe.unconfirmed!.size === 0) this.#finish(probe, 'byTerm')
+      for (const slot of slots) probe.unconfirmed.delete(slot)
+      if (slots === ALL_SLOTS || probe.unconfirmed.size === 0) this.#finish(probe, 'byTerm')
     }
     if (primaryId === selfId) return this.#confirmOwn(slots, onResult)
     const body = new ByteWriter()
@@ -264,7 +280,11 @@ export class Fencing {
     if (slots.length === 0 && !roles.isTogether) return callback(false)
     // Under a joint claim, the votes for one slot stand for all.
     const checked = slots.length === 0 ? [0] : slots
-    if (checked.some((slot) => roles.roles[slot] !== SERVING)) return callback(false)
+    if (checked.some((slot) => roles.roles[slot] !== SERVING)) {
+      if (slots.length <= FEW_SLOTS_MAX)
+        for (const slot of slots) if (roles.roles[slot] === RECOVERING) this.awaitedSlots.add(slot)
+      return callback(false)
+    }
     readIndex.confirm(
       checked.filter((slot) => roles.peersOf(slot).length > 0),
       callback,

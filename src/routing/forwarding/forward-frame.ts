@@ -47,6 +47,8 @@ export interface ForwardItem {
   isWrite: boolean
   /** False: it may use keys of other slots too. */
   isOneKey: boolean
+  /** It has several keys, or may have, but all of them lie in `slot`. */
+  isOneSlot: boolean
   /** It is unlikely to end a process (`isPlain` in slot-rule.ts), and it publishes no message. */
   isPlain: boolean
   database: number
@@ -73,6 +75,7 @@ export function newItem(fields?: Partial<ForwardItem>): ForwardItem {
     slot: 0,
     isWrite: false,
     isOneKey: false,
+    isOneSlot: false,
     isPlain: false,
     database: 0,
     clientFlags: 0,
@@ -94,7 +97,7 @@ export function clearItem(item: ForwardItem): void {
   item.origin = null
   item.tries = NO_TRIES
   item.trace = undefined
-  item.isPlain = item.isOneKey = item.isDone = false
+  item.isPlain = item.isOneKey = item.isOneSlot = item.isDone = false
   item.place = item.request = item.order = 0
 }
 

@@ -20,6 +20,8 @@ export interface SubRequest {
   readonly slot: number
   readonly isWrite: boolean
   readonly isPlain?: boolean
+  /** All its keys lie in `slot`. */
+  readonly isOneSlot?: boolean
   readonly database: number
   readonly clientFlags: number
 }
@@ -71,6 +73,7 @@ export class SubRequestSender {
     item.slot = request.slot
     item.isWrite = request.isWrite
     item.isPlain = request.isPlain === true
+    item.isOneSlot = request.isOneSlot === true
     item.database = request.database
     item.clientFlags = request.clientFlags
     item.tries = tries
@@ -111,7 +114,7 @@ export function sendSubRequest(
     else writer.bytes(word, 0, word.length)
   }
   const slot = parts.groups.slotOf(key, 0, key.length)
-  const request = { raw: writer.end(), slot, isWrite, ...caller }
+  const request = { raw: writer.end(), slot, isWrite, isOneSlot: true, ...caller }
   const send = (tries: Tries): void => {
     const nodeId = roles.primaryId(slot)
     if (nodeId === undefined) replied(UNREACHABLE)

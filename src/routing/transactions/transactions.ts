@@ -225,6 +225,7 @@ class ForwardedTransaction implements SubRequestTaker {
       raw: wrapped(session.user, rawOf(parts.writer, session, transaction)),
       slot,
       isWrite: mayWrite(transaction),
+      isOneSlot: !isTogether(parts.roles),
       isPlain: (transaction.rows as CommandRow[]).every((row) => isPlain(row) && !isMessage(row)),
       database: session.database,
       clientFlags: clientFlagsOf(session),
