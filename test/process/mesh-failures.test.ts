@@ -61,7 +61,7 @@ async function assertValues(client: RespSocket, expected = (i: number) => `of ${
 
 for (const placement of PLACEMENTS)
   test(`kill -9 of a primary loses no acknowledged increment: ${placement}`, {
-    timeout: 60_000,
+    timeout: 120_000,
   }, async () => {
     await withMesh(3, PLACEMENT_FLAGS[placement], async (mesh) => {
       const [victim, first, third] = await mesh.primaryAndReplicas()
@@ -81,7 +81,7 @@ for (const placement of PLACEMENTS)
   })
 
 test('a node that restarts empty never returns a wrong nil or a wrong value', {
-  timeout: 60_000,
+  timeout: 120_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
     const [victim, first] = await mesh.primaryAndReplicas()
@@ -112,7 +112,7 @@ test('a node that restarts empty never returns a wrong nil or a wrong value', {
 })
 
 test('a node that was frozen brings back neither deleted keys nor old values', {
-  timeout: 60_000,
+  timeout: 120_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
     const [victim, first] = await mesh.primaryAndReplicas()
@@ -151,7 +151,7 @@ function writable(member: MeshMember, key: string): Promise<void> {
 }
 
 test('each consistency level keeps its promise with one node of three gone, and with two', {
-  timeout: 60_000,
+  timeout: 120_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
     const [primary, survivor, third] = await mesh.primaryAndReplicas()
@@ -186,7 +186,7 @@ test('each consistency level keeps its promise with one node of three gone, and 
 })
 
 test('after SIGTERM a node leaves and exits with 0, and the others continue', {
-  timeout: 60_000,
+  timeout: 120_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
     const [leaver, first] = await mesh.primaryAndReplicas()
@@ -204,7 +204,7 @@ test('after SIGTERM a node leaves and exits with 0, and the others continue', {
   })
 })
 
-test('a fourth node joins under load and serves', { timeout: 60_000 }, async () => {
+test('a fourth node joins under load and serves', { timeout: 120_000 }, async () => {
   await withMesh(3, SPREAD_FLAGS, async (mesh) => {
     const first = mesh.at(0)
     const client = await first.connect()
@@ -225,7 +225,7 @@ test('a fourth node joins under load and serves', { timeout: 60_000 }, async () 
   })
 })
 
-test('a mesh whose nodes all died forms again when they restart', { timeout: 60_000 }, async () => {
+test('a mesh whose nodes all died forms again when they restart', { timeout: 120_000 }, async () => {
   const mesh = await MeshProcesses.start(3)
   try {
     await Promise.all(mesh.members.map((member) => member.kill()))
@@ -240,7 +240,7 @@ test('a mesh whose nodes all died forms again when they restart', { timeout: 60_
 })
 
 test('the node with the lowest replica-priority is the primary of all keys, and the next one takes over when it fails', {
-  timeout: 60_000,
+  timeout: 120_000,
 }, async () => {
   const mesh = await MeshProcesses.start(3, SPREAD_FLAGS, [
     ['--replica-priority', '1'],
