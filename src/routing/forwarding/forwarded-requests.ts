@@ -159,8 +159,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   #isWaiting = false
   #isRunning = false
   #isOver = false
-  /** When the current turn began. No other client's request runs within a turn, so one reading of the clock serves all its writes. */
-  #turnStartMs = 0
+  /** Checked when the current turn began. No other client's request runs within a turn, so one check serves all its writes. */
+  #isPermitValid = false
 
   constructor(host: ForwardedHost, nowMs: number, respond: RespondForwarded) {
     this.#host = host
@@ -250,7 +250,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (this.#isRunning) assertionFailed('The requests of a frame run one after the other.')
     this.#isRunning = true
     this.#host.onTurnStart()
-    this.#turnStartMs = this.#host.monotonicMs()
+    this.#isPermitValid = this.permit.isValidAt(this.#host.monotonicMs())
     const wantsScan = this.#count > 1 && this.#host.wantsScan?.() === true
     while (!this.#isWaiting && this.#ends.length < this.#count) if (!this.#runNext(wantsScan)) break
     this.#host.onTurnEnd(this.session)
@@ -296,15 +296,15 @@ export class Forwarded implements SessionConnection, BarrierOwner {
 
   /** The waiting request is about to run. True: it must not, and has got its refusal. */
   refusesResumed(): boolean {
-    return this.#refuses(this.#host.monotonicMs(), false)
+    return this.#refuses(this.permit.isValidAt(this.#host.monotonicMs()), false)
   }
 
   /** Refuses the current request if it would overtake a refused request of its client, or if it is a write without a valid permit. */
-  #refuses(nowMs: number, isFirstRetry: boolean): boolean {
+  #refuses(isPermitValid: boolean, isFirstRetry: boolean): boolean {
     const { refused, session } = this
     if (refused?.count && refused.refuses(this.remoteAddress, session.clientNumber, isFirstRetry))
       refuseOrSignal(session, NOT_PRIMARY)
-    else if (this.writePermit?.isValidAt(nowMs) === false) refuseOrSignal(session, FENCED)
+    else if (!isPermitValid && this.writePermit !== undefined) refuseOrSignal(session, FENCED)
     else return false
     return true
   }
@@ -399,7 +399,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     session.isHttp = isHttp(clientFlags)
     session.writeLevel = writeLevelOf(clientFlags)
     session.readLevel = readLevelOf(clientFlags)
-    if (!this.#refuses(this.#turnStartMs, isFirstRetry(head))) this.#host.onRequest(session, args)
+    if (!this.#refuses(this.#isPermitValid, isFirstRetry(head))) this.#host.onRequest(session, args)
     if (this.#isWaiting) return true
     const { length } = session.writer
     if (flow !== null && length > flow.replyBytes) {
