@@ -91,7 +91,8 @@ function fuzz(seed: number): void {
   } finally {
     Link.prototype.onFrame = onFrame
   }
-  assert.ifError(mesh.faults[0])
+  // A changed frame can leave copies with different values, and the scrub is right to report those.
+  assert.ifError(mesh.reportedFaults.find((fault) => !String(fault).startsWith('the scrub at ')))
   assert.ok(changedCount > 20, `only ${changedCount} frames were changed`)
 }
 
