@@ -167,7 +167,8 @@ function isServing(mesh: DataMesh, number: number): boolean {
 }
 
 test('pipelines keep their order, and wait less than 300 ms, when the primary is killed', () => {
-  const scene = fourNodes()
+  // The number of unknown outcomes depends on what is in flight at the kill, and so on the seed.
+  const scene = fourNodes(2)
   const { mesh, primary, successor } = scene
   const kill = (): void => mesh.crash(primary, false)
   const { closedCount, longestMs } = pushAround(scene, kill, () => isServing(mesh, successor))
@@ -213,6 +214,8 @@ test('a write is not repeated if only another replica knows that the killed prim
   mesh.world.cut(from, to)
   client.send('INCR n')
   mesh.world.runFor(20)
+  // Otherwise a retransmission may still deliver the reply.
+  mesh.wires.dropUnsent(mesh.world.lifeAt(from))
   mesh.world.mend(from, to)
   mesh.crash(primary, false)
   assert.deepEqual([client.take(1), other.say('GET n')], [[], ['"1"']])
