@@ -23,7 +23,7 @@ import { slowestBytesPerMs } from '../transport/frame.ts'
 import { Numbered } from '../transport/numbered.ts'
 import { Correlations, isAfter } from '../transport/pending-requests.ts'
 import { ClientOrder } from './forwarding/client-order.ts'
-import { type Fences, type IssuedPermit, PERMIT_WINDOW_MS } from './forwarding/fencing.ts'
+import { ALL_SLOTS, type Fences, type IssuedPermit, PERMIT_WINDOW_MS } from './forwarding/fencing.ts'
 import { FlowControl } from './forwarding/flow-control.ts'
 import {
   clientOf,
@@ -159,7 +159,7 @@ export class Forwards {
     delayed: 0,
     /** Frames that were sent again. */
     framesResent: 0,
-    /** Writes that a primary refused for their permit, and that were sent again. */
+    /** Writes that were sent again because the primary rejected their permit. */
     fenced: 0,
   }
   /** Forwarded requests without a reply, including those that wait for their next attempt. */
@@ -384,7 +384,7 @@ export class Forwards {
     for (const { clientFlags } of writes) this.order.holdUntilReplies(clientOf(clientFlags))
     const expiresMs = Math.max(frame.permitExpiresMs, this.#fetchExpiresMs)
     const areSlotsKnown = writes.every(({ isOneKey, isOneSlot }) => isOneKey || isOneSlot)
-    const slots = areSlotsKnown ? writes.map(({ slot }) => slot) : null
+    const slots = areSlotsKnown ? writes.map(({ slot }) => slot) : ALL_SLOTS
     this.#ports.fences.whenFenced(frame.peerId, expiresMs, slots, callback)
   }
 
@@ -593,7 +593,7 @@ export class Forwards {
     })
   }
 
-  /** The primary has refused the write for its permit, and has sent a new token. So there is no reason to wait. */
+  /** The primary rejected the write's permit. A new token preceded that reply, so the write is retried immediately. */
   #renewPermit(frame: Frame, item: ForwardItem): void {
     const fencedCount = (item.tries.fencedCount ?? 0) + 1
     if (fencedCount > FENCED_TRIES_MAX) return this.#fail(item, UNREACHABLE)

@@ -278,6 +278,13 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     for (const link of this.#links) if (!link.peer.isEdge) link.sendFencingToken()
   }
 
+  /** The number of links to this peer that are up. Two overlap while one replaces the other. */
+  linkCountTo(id: string): number {
+    let count = 0
+    for (const link of this.#links) if (link.isUp && link.peer.id === id) count++
+    return count
+  }
+
   /** All links that are up, for CLUSTER LINKS. */
   describe(): LinkDescription[] {
     const rows: LinkDescription[] = []

@@ -7,6 +7,7 @@ import type { Fences } from '../../src/routing/forwarding/fencing.ts'
 export const NO_FENCING: Fences = {
   issue: () => ({ generation: 1, deadlineMs: Number.MAX_SAFE_INTEGER, expiresMs: 0 }),
   whenFenced: (_peerId, _expiresMs, _slots, callback) => callback(),
+  whenReachedOrReplaced: (_peerId, _expiresMs, _slots, callback) => callback('byTerm'),
   isStale: () => false,
   admitsSlot: () => true,
 }

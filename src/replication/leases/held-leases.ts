@@ -27,8 +27,9 @@ export interface HeldLeasesParts extends OwnerContext {
   readonly copies: ConsistentCopies
 }
 
-/** Clocks may run at rates that differ by 2 % each way. */
-const VALID_MS = LEASE_MS * 0.96
+/** The lowest rate of one monotonic clock relative to another: each may run 2 % too fast or too slow. */
+export const CLOCK_RATE_MIN = 0.96
+const VALID_MS = LEASE_MS * CLOCK_RATE_MIN
 const RENEW_MS = LEASE_MS / 3
 /** So many reads within the time of a lease are worth a request. */
 const READS_MIN = 4

@@ -5,18 +5,25 @@
  *               (woken n: the request as it waits, if the command has rewritten it: XREAD with `$`)
  *   unwait  ->  leaves the line, with a nil reply
  *
- * The notice that a wait is being served leaves before the effects do. If the link ends without it, no other owner knows of
- * anything popped for the client, so its node may wait elsewhere. Waits end with the link of the client's node. If the reply
- * does not reach that node, the element is put back when it is certain that no client has it (undelivered-pops.ts).
+ * The notice that a wait is being served leaves before the effects do. So if this process dies without sending it, no other
+ * owner knows of a pop, and the client's node may wait elsewhere. Waits that have not been served end with their link. A reply is
+ * kept until it is acknowledged, so that `unwait` on a later link gets it again (undelivered-pops.ts).
  *
  * If the client's node is an owner, it also gets the reply right behind the effects (early-replies.ts). So the death of this
  * node does not leave it with the pop and without the element: a job queue would lose that job.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
-import type { PeerIdentity } from '../../transport/link-ports.ts'
+import type { FailReason, PeerIdentity } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { databaseOf, rawsAt, replyOf, requestBody, withoutClient } from '../forwarding/forward-codec.ts'
+import {
+  databaseOf,
+  isRead,
+  rawsAt,
+  replyOf,
+  requestBody,
+  withoutClient,
+} from '../forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from '../forwarding/forwarded-requests.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
 import { errorReply, NOT_PRIMARY, OUTCOME_OPEN } from '../forwarding/refusals.ts'
@@ -41,8 +48,10 @@ const EARLY_BYTES_MAX = 2 ** 20
 
 /** One wait. Like all forwarded requests, it takes the place of a client's connection. */
 class ServedWait extends Forwarded {
-  /** The client's node has acknowledged the early reply. */
+  /** The client's node has acknowledged the early reply, or a repeated one. */
   isDelivered = false
+  /** The final reply, once it has been sent. */
+  reply: Buffer | undefined
   onServing: () => void = () => {}
   onBlocked: () => void = () => {}
 
@@ -125,16 +134,16 @@ export class LocalWaits {
     }
     const body = requestBody(head, clientFlags, raw)
     const wait: ServedWait = new ServedWait(this.#host, this.#parts.clock.wallMs(), (bytes, length) => {
-      const reply = bytes === undefined ? undefined : replyOf(bytes, length)
-      const onClosed = (): void => {
-        if (reply === undefined || wait.isDelivered) return
-        const caller = { database: databaseOf(head), clientFlags: withoutClient(clientFlags) }
-        this.#undelivered.keep(peerId, { birth, caller, request: body.subarray(rawsAt(body)), reply })
-      }
-      if (!waits.delete(number)) return onClosed()
+      const reply = (bytes && replyOf(bytes, length)) ?? errorReply(NOT_PRIMARY)
       // No script waits, so here the text of an error can be trusted.
-      if (reply !== undefined) takeSignal(reply)
-      this.#sendReply(peerId, number, reply ?? errorReply(NOT_PRIMARY), 0, onClosed)
+      takeSignal(reply)
+      wait.reply = reply
+      this.#sendReply(peerId, number, reply, (failure) => {
+        this.#remove(peerId, number)
+        if (failure !== 'closed' || wait.isDelivered || isRead(head)) return
+        const caller = { database: databaseOf(head), clientFlags: withoutClient(clientFlags) }
+        this.#undelivered.keep(peerId, { birth, number, caller, request: body.subarray(rawsAt(body)), reply })
+      })
     })
     wait.onServing = () => {
       this.#served.push([wait, number])
@@ -149,13 +158,14 @@ export class LocalWaits {
   }
 
   /**
-   * Ends those of the peer's waits from `first` to `last` that have not been served. If a single wait is unknown here, the
-   * peer is told so: the outcome was sent before, or the wait ended with a link.
+   * Ends those of the peer's waits from `first` to `last` that have not been served. A request for a single wait always
+   * gets an outcome: its reply again if that has not been acknowledged, or else that the wait is unknown here.
    */
   end(peerId: string, first: number, last: number): void {
     const { node, parking } = this.#parts
-    const waits = this.#waitsOf(peerId)
-    if (first === last && !waits.has(first)) return this.#sendReply(peerId, first, errorReply(NOT_PRIMARY), 0)
+    if (first === last && this.#repeatOutcome(peerId, first)) return
+    const waits = this.#byPeer.get(peerId)
+    if (waits === undefined) return
     const ended = first === last ? [first] : [...waits.keys()]
     for (const number of ended) {
       const wait = waits.get(number)
@@ -163,6 +173,20 @@ export class LocalWaits {
       if (node.clients.dropHeld(wait.session) || parking.dropPostponed(wait.session)) this.#endHeld(wait)
       else if (!node.waiters.unblock(wait.session, false)) parking.expire(wait.session)
     }
+  }
+
+  /** Returns false if the wait has no outcome yet. */
+  #repeatOutcome(peerId: string, number: number): boolean {
+    const wait = this.#byPeer.get(peerId)?.get(number)
+    if (wait === undefined) {
+      this.#sendReply(peerId, number, this.#undelivered.redeliver(peerId, number) ?? errorReply(NOT_PRIMARY))
+      return true
+    }
+    if (wait.reply === undefined) return false
+    this.#sendReply(peerId, number, wait.reply, (failure) => {
+      wait.isDelivered ||= failure === undefined
+    })
+    return true
   }
 
   /** CLIENT PAUSE or a postponed script has kept the request from joining the line. */
@@ -187,7 +211,7 @@ export class LocalWaits {
         bytes,
         DEADLINE_MS,
         (outcome) => {
-          wait.isDelivered = outcome.kind === 'answer'
+          wait.isDelivered ||= outcome.kind === 'answer'
         },
         0,
         length,
@@ -195,18 +219,19 @@ export class LocalWaits {
     }
   }
 
-  /** The peer cannot be told any more: its waits end. */
+  /** The peer cannot be told any more: its waits end, except those that have been served. */
   onLinkDown(peerId: string): void {
     const { node, parking } = this.#parts
-    const waits = this.#waitsOf(peerId)
-    for (const { session } of waits.values()) {
+    const waits = this.#byPeer.get(peerId)
+    if (waits === undefined) return
+    this.#unheard.add(peerId)
+    for (const [number, { hasRun, session }] of waits) {
+      if (hasRun) continue
+      this.#remove(peerId, number)
       node.waiters.forget(session)
       node.clients.dropHeld(session)
       parking.forget(session)
     }
-    if (waits.size > 0) this.#unheard.add(peerId)
-    waits.clear()
-    this.#byPeer.delete(peerId)
   }
 
   /** The same for an edge node, which may never return, and which knows that its link has ended if it does. */
@@ -229,6 +254,12 @@ export class LocalWaits {
     return waits
   }
 
+  #remove(peerId: string, number: number): void {
+    const waits = this.#byPeer.get(peerId)
+    waits?.delete(number)
+    if (waits?.size === 0) this.#byPeer.delete(peerId)
+  }
+
   /** The client's node needs the rewritten request if it has to send the wait to another primary. */
   #sendRewritten(peerId: string, number: number, request: Args | null, tries: number): void {
     const { clock, peers, selfId } = this.#parts
@@ -246,15 +277,23 @@ export class LocalWaits {
     else peers.request(peerId, verbs.woken, [number, false, 0], NOTHING, DEADLINE_MS, () => {})
   }
 
-  /** If the reply itself cannot be delivered, the peer is told at least that the outcome is open. */
-  #sendReply(peerId: string, number: number, reply: Buffer, tries: number, onClosed?: () => void): void {
+  /** If the link stays open but the reply cannot be delivered, the peer is told at least that the outcome is unknown. */
+  #sendReply(
+    peerId: string,
+    number: number,
+    reply: Buffer,
+    done: (failure?: FailReason) => void = () => {},
+    tries = 0,
+  ): void {
     const { clock, peers, selfId } = this.#parts
-    if (peerId === selfId) return this.#woken(number, true, reply)
+    if (peerId === selfId) {
+      done()
+      return this.#woken(number, true, reply)
+    }
     peers.request(peerId, verbs.woken, [number, true, 0], reply, DEADLINE_MS, (outcome) => {
-      if (outcome.kind === 'answer') return
-      if (outcome.reason === 'closed') onClosed?.()
-      else if (tries < TRIES_MAX)
-        clock.after(RETRY_DELAY_MS, () => this.#sendReply(peerId, number, OUTCOME_OPEN, tries + 1))
+      if (outcome.kind === 'answer') done()
+      else if (outcome.reason === 'closed' || tries === TRIES_MAX) done(outcome.reason)
+      else clock.after(RETRY_DELAY_MS, () => this.#sendReply(peerId, number, OUTCOME_OPEN, done, tries + 1))
     })
   }
 }

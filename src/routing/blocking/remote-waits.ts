@@ -9,8 +9,12 @@
  *             |  ^---  link ended, keys moved (sent again)
  *             '----->  timeout, CLIENT UNBLOCK -> unwait -> woken    -> nil, or the reply if it was on its way
  *
- * No popped element is lost without an error. The client gets nil only if the other node has replied that nothing was
- * popped, or if its link ended without a notice that something was. Otherwise the outcome is open (-TIMEOUT).
+ * The end of a link does not show whether an element was popped: the primary may not have noticed yet, and can commit a pop with
+ * the other replica. So such a wait is in doubt, and its client stays blocked, even beyond its timeout, until one of these happens:
+ *
+ *   a new link is up                 `unwait` fetches the reply, or confirms that nothing was popped
+ *   the primary has failed           once a quorum confirms its successor the request moves there, unless a pop was announced
+ *   WAIT_MS_MAX has passed           the outcome is reported as unknown
  */
 import type { Args } from '../../../resp/index.ts'
 import { readFloat, readInteger } from '../../commands/arguments.ts'
@@ -18,6 +22,7 @@ import type { CommandRow } from '../../commands/command-row.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
 import { UNBLOCKED_ERROR } from '../../session/waiters.ts'
+import { NO_GENERATION } from '../../transport/link-fencing.ts'
 import type { Callback } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf, clientOf, headOf } from '../forwarding/forward-codec.ts'
@@ -52,6 +57,10 @@ interface Wait {
   peerId: string
   /** Something was popped for the client, and is not confirmed yet. */
   isServed: boolean
+  /** The request is a write, and was sent with a permit that the primary may accept. */
+  mayPop: boolean
+  /** After the end of its link: first the primary or its successor is sought, then the outcome is fetched. */
+  doubt: 'none' | 'probing' | 'fetching'
   /** A node has lost this wait, perhaps by ending while it ran the request. */
   hasFailedOver: boolean
   /** When the other node accepted the wait; 0: it has not. */
@@ -126,6 +135,8 @@ export class RemoteWaits {
       number: 0,
       peerId: '',
       isServed: false,
+      mayPop: false,
+      doubt: 'none',
       hasFailedOver: false,
       letInMs: 0,
       outsideSinceMs: 0,
@@ -167,7 +178,7 @@ export class RemoteWaits {
 
   onLinkDown(peerId: string): void {
     this.#oldNumbers.set(peerId, this.#lastNumber)
-    for (const wait of [...this.#byNumber.values()]) if (wait.peerId === peerId) this.#onRefused(wait)
+    for (const wait of [...this.#byNumber.values()]) if (wait.peerId === peerId) this.#onLinkLost(wait)
   }
 
   /** Ends the waits that the peer still knows from links that have ended, or from before this node restarted. */
@@ -191,15 +202,18 @@ export class RemoteWaits {
     wait.number = number
     wait.peerId = peerId
     wait.isServed = false
+    wait.doubt = 'none'
     this.#byNumber.set(number, wait)
     if (peerId !== selfId) {
       const { deadlineMs, generation } = this.#parts.fences.issue(peerId)
       const fields = [number, head, clientFlags, generation, deadlineMs]
+      wait.mayPop = wait.isWrite && generation !== NO_GENERATION
       const done: Callback = (outcome) => {
         if (this.#byNumber.get(number) !== wait) return
         if (outcome.kind === 'answer') this.#onRegistered(wait, outcome.fields[0] === true)
         // The wait may still begin there: end it, and let that node report the outcome.
         else if (outcome.reason === 'deadline') this.#end(peerId, number)
+        else if (outcome.reason === 'closed') this.#onLinkLost(wait)
         else this.#onRefused(wait)
       }
       peers.request(peerId, verbs.wait, fields, raw, DEADLINE_MS, done)
@@ -213,6 +227,21 @@ export class RemoteWaits {
   #onRegistered(wait: Wait, isIn: boolean): void {
     if (isIn) wait.letInMs = this.#parts.clock.monotonicMs()
     else this.#onRefused(wait)
+  }
+
+  #onLinkLost(wait: Wait): void {
+    if (!wait.mayPop) return this.#onRefused(wait)
+    if (wait.doubt === 'probing') return
+    wait.doubt = 'probing'
+    const { clock, fences } = this.#parts
+    const { number, peerId, slots } = wait
+    fences.whenReachedOrReplaced(peerId, clock.monotonicMs() + WAIT_MS_MAX, slots, (reason) => {
+      if (this.#byNumber.get(number) !== wait) return
+      if (reason === 'byTerm') return this.#onRefused(wait)
+      if (reason === 'byDeadline') return this.#leaveOpen(wait)
+      wait.doubt = 'fetching'
+      this.#end(peerId, number)
+    })
   }
 
   /** The request does not wait at the other node, or no longer. */
@@ -248,6 +277,7 @@ export class RemoteWaits {
     }
     this.#withdraw(wait)
     if (!isNothing(reply)) this.#answer(wait, reply, isAckHeld)
+    else if (wait.doubt !== 'none') this.#onRefused(wait)
     else if (wait.ending !== null) this.#answer(wait, wait.ending)
     else this.#retryLater(wait)
   }
@@ -277,7 +307,7 @@ export class RemoteWaits {
       const wait = this.#byNumber.get(number)
       if (reason === 'overload' && tries < TRIES_MAX) {
         clock.after(RETRY_DELAY_MS, () => this.#end(peerId, number, tries + 1))
-      } else if (wait !== undefined && reason === 'closed') this.#onRefused(wait)
+      } else if (wait !== undefined && reason === 'closed') this.#onLinkLost(wait)
       else if (wait !== undefined && reason !== '' && (wait.isServed || !wait.isWrite)) this.#leaveOpen(wait)
     })
   }

@@ -1,5 +1,6 @@
 /**
- * Undelivered pops [Machine]: puts back the elements that were popped for the clients of a node whose process had ended.
+ * Undelivered pops [Machine]: keeps the replies of blocking pops that a coordinator has not acknowledged. A coordinator that is still
+ * running fetches them over its next link (remote-waits.ts). If its process has ended, the elements are put back.
  *
  * A killed process keeps its sockets for some milliseconds, while the system frees its memory. In that time the primary serves
  * its waiting clients, and nobody gets the reply. A Redis replica that is killed costs a job queue nothing, so ours must not.
@@ -23,6 +24,8 @@ import {
 export interface Pop {
   /** Identifies the process that has sent the request. */
   readonly birth: number
+  /** The number of the wait, unique within that process. */
+  readonly number: number
   readonly caller: Caller
   readonly request: Buffer
   readonly reply: Buffer
@@ -30,6 +33,8 @@ export interface Pop {
 
 /** A node that refuses later than this may have served its client in the meantime. */
 const KEPT_MS = 5000
+/** Longer than a coordinator needs to notice the end of a link and to give up its waits. */
+const REPLY_RETENTION_MS = 30_000
 /** A heartbeat that arrives this soon after the refusal may have been sent before it. */
 const IN_FLIGHT_MS = 300
 const ARRAY = '*'.charCodeAt(0)
@@ -47,7 +52,9 @@ export class UndeliveredPops {
   readonly counters = { refused: 0 }
   byteCount = 0
   readonly #parts: SubRequestParts
-  /** By peer, in the order in which they were popped. */
+  /** By `idOf`. */
+  readonly #retained = new Map<string, Pop>()
+  /** The retained pops that may still be put back: by peer, in the order in which they were popped. */
   readonly #kept = new Map<string, Pop[]>()
   /** Peers that have refused a connection since their link ended. */
   readonly #refusing = new Set<string>()
@@ -60,9 +67,11 @@ export class UndeliveredPops {
 
   /** The link to the peer has ended, and the peer has not acknowledged this reply. */
   keep(peerId: string, pop: Pop): void {
-    if (inverseOf(pop) === undefined) return
+    this.#discard(peerId, pop.number)
     if (this.byteCount + sizeOf(pop) > this.limits.bytesMax) return void this.counters.refused++
     this.byteCount += sizeOf(pop)
+    this.#retain(peerId, pop)
+    if (inverseOf(pop) === undefined) return
     const known = this.#kept.get(peerId)
     if (known !== undefined) return void known.push(pop)
     const pops = [pop]
@@ -71,6 +80,13 @@ export class UndeliveredPops {
     this.#parts.clock.after(KEPT_MS, () => {
       if (this.#kept.get(peerId) === pops && !this.#refusing.has(peerId)) this.#take(peerId)
     })
+  }
+
+  /** The reply of a wait, for another attempt to deliver it. Its client may have it from now on, so nothing is put back any more. */
+  redeliver(peerId: string, number: number): Buffer | undefined {
+    const pop = this.#retained.get(idOf(peerId, number))
+    if (pop !== undefined) this.#take(peerId)
+    return pop?.reply
   }
 
   onRefused(peerId: string): void {
@@ -101,6 +117,7 @@ export class UndeliveredPops {
 
   #putBack(peerId: string): void {
     for (const pop of this.#take(peerId).reverse()) {
+      this.#discard(peerId, pop.number)
       const words = inverseOf(pop)!
       sendSubRequest(this.#parts, pop.caller, true, words[1], words, () => {})
     }
@@ -109,9 +126,26 @@ export class UndeliveredPops {
   #take(peerId: string): Pop[] {
     const pops = this.#kept.get(peerId) ?? []
     this.#kept.delete(peerId)
-    for (const pop of pops) this.byteCount -= sizeOf(pop)
     return pops
   }
+
+  #retain(peerId: string, pop: Pop): void {
+    const { number } = pop
+    this.#retained.set(idOf(peerId, number), pop)
+    this.#parts.clock.after(REPLY_RETENTION_MS, () => this.#discard(peerId, number))
+  }
+
+  #discard(peerId: string, number: number): void {
+    const id = idOf(peerId, number)
+    const pop = this.#retained.get(id)
+    if (pop === undefined) return
+    this.#retained.delete(id)
+    this.byteCount -= sizeOf(pop)
+  }
+}
+
+function idOf(peerId: string, number: number): string {
+  return `${number} ${peerId}`
 }
 
 function sizeOf({ reply, request }: Pop): number {

@@ -140,7 +140,7 @@ export class ClientOrder {
 
 interface Refusal {
   readonly gainedCount: number
-  /** This node is the primary, and has refused a write for its permit. Any later request of the client could overtake it. */
+  /** This node is the primary, and has rejected the permit of a write. Any later request of the client could overtake it. */
   readonly isFenced: boolean
   readonly untilMs: number
 }

@@ -10,8 +10,9 @@
  *      recovery. A token goes ahead of other frames, at most once a second unless the generation has changed.
  *   2. A coordinator attaches a write permit to each frame: the last generation that it has seen on that link, and a deadline on
  *      the primary's clock, extrapolated from the token. The estimate can only be early. Wall clocks play no part.
- *   3. The primary starts a write only if all of the following hold at that moment. Otherwise it replies that nothing was run,
- *      and a coordinator that still waits sends the write again with a new permit.
+ *   3. The primary starts a write only if all of the following hold. Otherwise it replies that nothing was run, and a coordinator
+ *      that still waits sends the write again with a new permit. The first two are checked once per turn, because no write of
+ *      another connection can run within a turn.
  *        deadline   it has not passed
  *        link       the link on which the write arrived is open, and the coordinator has not revoked its permits
  *        term       the slots of the write were last recovered before the permit was issued
@@ -34,6 +35,7 @@
  *   client   reconnects, and writes `SET k new`, which B and C acknowledge.
  *   A        thaws, recovers its slots, and serves in generation 5. The frame has generation 4, so `SET k old` is refused.
  */
+import { CLOCK_RATE_MIN } from '../../replication/leases/held-leases.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
 import { RECOVERING, SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { ReadIndex } from '../../replication/reads/read-index.ts'
@@ -47,16 +49,15 @@ import type { WritePermit } from './write-permit.ts'
 
 /** How long a write may take to start: longer than a request stays parked, and shorter than the timeout of its frame. */
 export const PERMIT_WINDOW_MS = 3500
-/** Monotonic clocks may run 2 % too fast or too slow, as the replica leases assume too. */
-const CLOCK_RATE_MIN = 0.96
 const TOKEN_INTERVAL_MS = 1000
 /** How often a coordinator looks for a node that can confirm a fence. */
 const PROBE_INTERVAL_MS = 5
-/** A probe for many slots costs about a millisecond, which the recovery that it waits for needs more. */
-const LARGE_PROBE_INTERVAL_MS = 50
+/** For probes of many slots, which would take CPU time from the recovery that they wait for, and for those that outlast a failover. */
+const SLOW_PROBE_INTERVAL_MS = 50
+const FAST_PROBES_MAX = 200
 const FEW_SLOTS_MAX = 1024
-/** In a list of slots: every slot, under the joint claim of a primary with `placement together`. */
-const ALL_SLOTS: readonly number[] = []
+/** In place of a list of slots: every slot. */
+export const ALL_SLOTS: readonly number[] = []
 
 /** A write permit as its coordinator sees it. */
 export interface IssuedPermit {
@@ -68,17 +69,24 @@ export interface IssuedPermit {
 }
 
 /** What the parts that forward or admit writes need. */
-export type Fences = Pick<Fencing, 'issue' | 'whenFenced' | 'isStale' | 'admitsSlot'>
+export type Fences = Pick<
+  Fencing,
+  'issue' | 'whenFenced' | 'whenReachedOrReplaced' | 'isStale' | 'admitsSlot'
+>
+
+/** Which condition of rule 4 was met. */
+type FenceReason = 'byDeadline' | 'byLink' | 'byTerm'
+type FenceCallback = (reason: FenceReason) => void
 
 export interface FencingParts extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
-  readonly pool: Pick<Pool, 'announceFencingToken' | 'context' | 'describe' | 'isUp' | 'request' | 'to'>
+  readonly pool: Pick<Pool, 'announceFencingToken' | 'context' | 'isUp' | 'linkCountTo' | 'request' | 'to'>
   readonly readIndex: Pick<ReadIndex, 'confirm'>
 }
 
 /** One attempt to fence the writes that were sent to a peer before the attempt began. */
 interface Probe {
   readonly peerId: string
-  readonly callbacks: (() => void)[]
+  readonly callbacks: FenceCallback[]
   expiresMs: number
   /** The slots of these writes for which no other primary is confirmed yet. */
   readonly unconfirmed: Set<number>
@@ -100,6 +108,8 @@ export class Fencing {
   #tokenDueMs = 0
   /** By peer: the probe that has not sent anything yet, which further writes may therefore join. */
   readonly #starting = new Map<string, Probe>()
+  /** Blocking requests share probes only with each other, because their later deadline must not delay other writes. */
+  readonly #startingForWaits = new Map<string, Probe>()
   readonly #issued: IssuedPermit = { generation: NO_GENERATION, deadlineMs: 0, expiresMs: 0 }
 
   constructor(parts: FencingParts) {
@@ -155,18 +165,33 @@ export class Fencing {
 
   /**
    * Calls `callback` once no write that was sent to the peer so far can start, perhaps within the call. `expiresMs` is that of
-   * the latest permit of the writes in question, and `slots` are theirs; null: they may use any slot.
+   * the latest permit of the writes in question, and `slots` are their slots, or ALL_SLOTS.
    */
-  whenFenced(peerId: string, expiresMs: number, slots: readonly number[] | null, callback: () => void): void {
+  whenFenced(peerId: string, expiresMs: number, slots: readonly number[], callback: () => void): void {
     if (this.#parts.clock.monotonicMs() >= expiresMs) return callback()
-    const probe = this.#starting.get(peerId) ?? this.#startProbe(peerId)
+    this.#join(this.#probeFor(peerId, this.#starting), expiresMs, slots, callback)
+  }
+
+  /** Like `whenFenced`, for a blocking request. It outlives the deadline of its permit, so the caller chooses when to give up. */
+  whenReachedOrReplaced(
+    peerId: string,
+    expiresMs: number,
+    slots: readonly number[],
+    callback: FenceCallback,
+  ): void {
+    this.#join(this.#probeFor(peerId, this.#startingForWaits), expiresMs, slots, callback)
+  }
+
+  #join(probe: Probe, expiresMs: number, slots: readonly number[], callback: FenceCallback): void {
     probe.expiresMs = Math.max(probe.expiresMs, expiresMs)
     probe.callbacks.push(callback)
-    if (slots === null) probe.needsAllSlots = true
+    if (slots === ALL_SLOTS) probe.needsAllSlots = true
     else for (const slot of slots) probe.unconfirmed.add(slot)
   }
 
-  #startProbe(peerId: string): Probe {
+  #probeFor(peerId: string, starting: Map<string, Probe>): Probe {
+    const existing = starting.get(peerId)
+    if (existing !== undefined) return existing
     const { clock } = this.#parts
     const probe: Probe = {
       peerId,
@@ -177,15 +202,15 @@ export class Fencing {
       asked: new Set(),
       isFenced: false,
     }
-    this.#starting.set(peerId, probe)
+    starting.set(peerId, probe)
     clock.after(0, () => {
-      this.#starting.delete(peerId)
+      starting.delete(peerId)
       this.#poll(probe)
     })
     return probe
   }
 
-  #poll(probe: Probe): void {
+  #poll(probe: Probe, attempt = 1): void {
     if (probe.isFenced) return
     const { clock, pool, selfId } = this.#parts
     const leftMs = probe.expiresMs - clock.monotonicMs()
@@ -195,8 +220,9 @@ export class Fencing {
       const isReachable = primaryId === selfId || pool.isUp(primaryId)
       if (primaryId !== probe.peerId && isReachable) this.#askPrimary(probe, primaryId, slots, leftMs)
     }
-    const intervalMs = probe.unconfirmed.size > FEW_SLOTS_MAX ? LARGE_PROBE_INTERVAL_MS : PROBE_INTERVAL_MS
-    clock.after(Math.min(intervalMs, leftMs), () => this.#poll(probe))
+    const isSlow = probe.unconfirmed.size > FEW_SLOTS_MAX || attempt > FAST_PROBES_MAX
+    const intervalMs = isSlow ? SLOW_PROBE_INTERVAL_MS : PROBE_INTERVAL_MS
+    clock.after(Math.min(intervalMs, leftMs), () => this.#poll(probe, attempt + 1))
   }
 
   #unconfirmedByPrimary(probe: Probe): Map<string, readonly number[]> {
@@ -245,20 +271,20 @@ export class Fencing {
     )
   }
 
-  #finish(probe: Probe, reason: keyof Fencing['counters']): void {
+  #finish(probe: Probe, reason: FenceReason): void {
     if (probe.isFenced) return
     probe.isFenced = true
     this.counters[reason]++
     // A confirmation may arrive in the middle of a group commit, where no client must be resumed.
     this.#parts.clock.after(0, () => {
-      for (const callback of probe.callbacks) callback()
+      for (const callback of probe.callbacks) callback(reason)
       this.#parts.wake()
     })
   }
 
   #onRevoke(from: Correspondent, correlation: number): void {
-    const links = this.#parts.pool.describe().filter(({ id }) => id === from.peer.id)
-    if (links.length > 1) return from.fail(correlation, 'another link to this peer is still open')
+    if (this.#parts.pool.linkCountTo(from.peer.id) > 1)
+      return from.fail(correlation, 'another link to this peer is still open')
     from.fencing.minGeneration = this.#nextGeneration()
     from.answer(correlation, [])
   }

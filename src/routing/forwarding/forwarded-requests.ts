@@ -294,7 +294,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     return true
   }
 
-  /** The waiting request is about to run. True: it must not, and has got its refusal. */
+  /** Called before a parked request resumes. Returns true, after writing the error reply, if it must not run. */
   refusesResumed(): boolean {
     return this.#refuses(this.permit.isValidAt(this.#host.monotonicMs()), false)
   }

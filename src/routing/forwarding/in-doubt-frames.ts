@@ -25,7 +25,7 @@ import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 
 export interface InDoubtParts extends Pick<MeshContext, 'clock' | 'handlers' | 'selfId' | 'wake'> {
-  readonly pool: Pick<Pool, 'context' | 'describe' | 'isUp' | 'request'>
+  readonly pool: Pick<Pool, 'context' | 'isUp' | 'linkCountTo' | 'request'>
   /** All nodes that the primary may have sent data to. */
   memberIds(): Iterable<string>
 }
@@ -95,7 +95,7 @@ export class InDoubtFrames {
   onRefused(primaryId: string): void {
     const report = this.#reports.get(primaryId)
     // A node that leaves closes its port before its links.
-    if (report === undefined || this.#parts.pool.describe().some(({ id }) => id === primaryId)) return
+    if (report === undefined || this.#parts.pool.linkCountTo(primaryId) > 0) return
     report.hasEnded = true
     const inquiry = this.#inquiries.get(primaryId)
     if (inquiry !== undefined && inquiry.silentCount === undefined) this.#queryAll(inquiry, report)

@@ -1,0 +1,108 @@
+/*
+ * A link between two running nodes fails while clients of one are blocked at the other. No element may be lost or delivered twice
+ * without the client being told that the outcome is unknown.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { connect, sceneOf } from './client-scene.ts'
+import { keyAt, runUntil, runUntilCalm } from './data-scenes.ts'
+import { EdgeNodes } from './edge-nodes.ts'
+
+/** A producer at the primary of `key`, and a worker at another node. */
+function setUp(placement: string, coordinator: 'first replica' | 'second replica' | 'edge node') {
+  const scene = sceneOf(() => ({ placement }))
+  const { mesh } = scene
+  const primary = placement === 'spread' ? 0 : scene.primary
+  const edges = new EdgeNodes(mesh, coordinator === 'edge node' ? 1 : 0)
+  runUntil(mesh, 'the edge nodes are ready', () => edges.areCalm)
+  const node = edges.nodes[0] ?? mesh.nodes[(primary + (coordinator === 'first replica' ? 1 : 2)) % 3]!
+  const [from, to] = [node.address, mesh.addresses[primary]!]
+  return {
+    mesh,
+    key: keyAt(mesh, primary),
+    producer: scene.at(primary),
+    worker: connect(mesh, node),
+    undelivered: mesh.nodes[primary]!.mesh.routing.waits.undelivered,
+    cut(): void {
+      mesh.world.cut(from, to)
+      mesh.world.cut(to, from)
+    },
+    heal(): void {
+      mesh.world.mend(from, to)
+      mesh.world.mend(to, from)
+    },
+    reset: (isAtBothEnds: boolean) => mesh.wires.resetConnections(from, to, isAtBothEnds),
+  }
+}
+
+for (const placement of ['auto', 'spread']) {
+  for (const coordinator of ['first replica', 'second replica', 'edge node'] as const) {
+    const configuration = `${placement}, at the ${coordinator}`
+
+    test(`an element popped during a short partition reaches its client afterwards (${configuration})`, () => {
+      const { cut, heal, key, mesh, producer, worker } = setUp(placement, coordinator)
+      for (const [request, reply] of [
+        [`BLPOP ${key} 0`, `["${key}", "job"]`],
+        [`BLPOP ${key} 1`, `["${key}", "job"]`],
+        [`BLMOVE ${key} {${key}}active LEFT LEFT 1`, '"job"'],
+      ] as const) {
+        worker.send(request)
+        mesh.world.runFor(200)
+        cut()
+        assert.equal(producer.call(`RPUSH ${key} job`), ':1')
+        mesh.world.runFor(7000)
+        heal()
+        assert.equal(worker.take(), reply)
+        runUntilCalm(mesh)
+        assert.equal(producer.call(`LLEN ${key}`), ':0')
+      }
+    })
+
+    test(`an element is delivered once, whenever the link is reset (${configuration})`, () => {
+      const { key, mesh, producer, reset, worker } = setUp(placement, coordinator)
+      for (let step = 0; step < 16; step++) {
+        worker.send(`BLPOP ${key} 0`)
+        mesh.world.runFor(200)
+        producer.send(`RPUSH ${key} ${step}`)
+        mesh.world.runFor(step * 0.15)
+        reset(step % 2 === 0)
+        assert.deepEqual([producer.take(), worker.take()], [':1', `["${key}", "${step}"]`])
+        mesh.world.runFor(1000)
+        runUntilCalm(mesh)
+        assert.equal(producer.call(`LLEN ${key}`), ':0')
+      }
+    })
+  }
+}
+
+test('if the partition lasts, the outcome is reported as unknown and the primary discards the reply', () => {
+  const { cut, key, mesh, producer, undelivered, worker } = setUp('auto', 'edge node')
+  worker.send(`BLPOP ${key} 1`)
+  mesh.world.runFor(200)
+  cut()
+  producer.call(`RPUSH ${key} job`)
+  runUntil(mesh, 'the wait ends', () => worker.state.isClosed || worker.replies.length > 0)
+  assert.deepEqual(worker.replies, [])
+  assert.ok(undelivered.byteCount > 0)
+  mesh.world.runFor(30_000)
+  assert.equal(undelivered.byteCount, 0)
+})
+
+test('a blocked client follows a failover without an error', () => {
+  for (const [fault, limitMs] of [
+    ['kill', 300],
+    ['freeze', 4000],
+  ] as const) {
+    const { at, mesh, primary, replica } = sceneOf(() => ({}))
+    const worker = at(replica)
+    worker.send('BLPOP queue 0')
+    at(replica).call('SET k v')
+    const startMs = mesh.world.nowMs
+    if (fault === 'kill') mesh.crash(primary, false)
+    else mesh.world.pause(mesh.addresses[primary]!)
+    assert.equal(at(replica).call('LLEN queue'), ':0')
+    at(replica).call('RPUSH queue job')
+    assert.equal(worker.take(), '["queue", "job"]')
+    assert.ok(mesh.world.nowMs - startMs < limitMs, `${fault}: ${mesh.world.nowMs - startMs} ms`)
+  }
+})
