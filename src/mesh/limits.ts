@@ -143,7 +143,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'undelivered-pop-bytes',
-    beyond: 'an element that was popped for a client of a killed node is not put back',
+    beyond: 'a popped element whose reply was not acknowledged is neither delivered again nor put back',
     read: ({ routing: { waits } }) => {
       const { undelivered } = waits
       return [undelivered.byteCount, undelivered.limits.bytesMax, undelivered.counters.refused]
