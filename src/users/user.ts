@@ -52,6 +52,7 @@ const BAD_HASH =
 const NO_SUCH_PASSWORD = 'The password you are trying to remove from the user does not exist'
 /** Every request of the user may be compared with all its rules. */
 export const RULES_MAX = 4096
+export const TOO_MANY_RULES = `A user may have at most ${RULES_MAX} rules. Use patterns, or several users`
 
 export interface RuleContext {
   readonly commands: CommandNames
@@ -61,8 +62,8 @@ export interface RuleContext {
 
 /** The user that these rules make of nothing, or the error of ACL SETUSER. */
 export function userOf(name: string, words: readonly string[], context: RuleContext): User | string {
-  if (words.length > RULES_MAX)
-    return `A user may have at most ${RULES_MAX} rules. Use patterns, or several users`
+  // One more is for the password that requirepass may add to a default user that is at the limit.
+  if (words.length > RULES_MAX + 1) return TOO_MANY_RULES
   const rules = joinSelectors(words)
   if (typeof rules === 'string') return rules
   const user = blank(name, false)

@@ -18,7 +18,18 @@ import { fromLatin1, splitWords } from '../config/words.ts'
 import { bytesOf, Catalog, type CatalogEntry } from '../scripting/catalog.ts'
 import { AclLog } from './acl-log.ts'
 import { type CommandNames, SPACE } from './selector.ts'
-import { DEFAULT_USER, isOpen, mayRun, powerlessUser, textOf, type User, userOf, within } from './user.ts'
+import {
+  DEFAULT_USER,
+  isOpen,
+  mayRun,
+  powerlessUser,
+  RULES_MAX,
+  TOO_MANY_RULES,
+  textOf,
+  type User,
+  userOf,
+  within,
+} from './user.ts'
 
 /** The name of the entry with the users of a file. No user has a space in its name. */
 const FILE = 'the file'
@@ -144,7 +155,7 @@ export class Users {
   set(name: string, rules: readonly string[], nowMs: number): UsersChange {
     if (SPACE.test(name)) return "Usernames can't contain spaces or null characters"
     const old = this.#all.get(name)
-    const user = this.#userOf(name, old === undefined ? rules : [...textOf(old).split(' '), ...rules])
+    const user = this.#storableUserOf(name, old === undefined ? rules : [...textOf(old).split(' '), ...rules])
     if (typeof user === 'string') return user
     const entry = { name, source: textOf(user) }
     if (name.length + entry.source.length > TEXT_LENGTH_MAX)
@@ -180,11 +191,9 @@ export class Users {
   /** CONFIG SET has changed requirepass here. As in Redis, that replaces the passwords of a default user with rules of its own. */
   followRequirepass(nowMs: number): readonly CatalogEntry[] {
     if (!this.hasOwnDefault) return []
-    const rules = [...textOf(this.#all.get(DEFAULT_USER)!).split(' '), 'resetpass', this.#passwordRule()]
-    return this.#put(
-      [{ name: DEFAULT_USER, source: textOf(this.#userOf(DEFAULT_USER, rules) as User) }],
-      nowMs,
-    )
+    const { needsNoPassword, passwords } = this.#byRequirepass()
+    const source = textOf({ ...this.#all.get(DEFAULT_USER)!, needsNoPassword, passwords })
+    return this.#put([{ name: DEFAULT_USER, source }], nowMs)
   }
 
   /** False: the default user follows from requirepass alone. */
@@ -265,13 +274,17 @@ export class Users {
     return userOf(name, rules, { commands: this.#commands, startsWithAllChannels })
   }
 
-  #passwordRule(): string {
-    const password = this.#config.text('requirepass')
-    return password === '' ? 'nopass' : `>${password}`
+  /** The catalog stores the canonical text of a user, which can have more rules than were given, and parses that again. */
+  #storableUserOf(name: string, rules: readonly string[]): User | string {
+    if (rules.length > RULES_MAX) return TOO_MANY_RULES
+    const user = this.#userOf(name, rules)
+    return typeof user !== 'string' && textOf(user).split(' ').length > RULES_MAX ? TOO_MANY_RULES : user
   }
 
   #byRequirepass(): User {
-    return this.#userOf(DEFAULT_USER, ['on', this.#passwordRule(), '~*', '&*', '+@all']) as User
+    const password = this.#config.text('requirepass')
+    const passwordRule = password === '' ? 'nopass' : `>${password}`
+    return this.#userOf(DEFAULT_USER, ['on', passwordRule, '~*', '&*', '+@all']) as User
   }
 
   /** A mesh whose files name no administrator, as Redis allows, may stay so. */
@@ -302,7 +315,7 @@ export class Users {
       if (keyword !== 'user' || name === undefined || SPACE.test(name))
         return `${place}: a line must begin with the word user and a name`
       if (users.has(name)) return `${place}: the user '${name}' is given twice`
-      const user = this.#userOf(name, rules)
+      const user = this.#storableUserOf(name, rules)
       if (typeof user === 'string')
         return `${place}: ${user.replace(/^Error in ACL SETUSER modifier '.*': /s, '')}`
       if (textOf(user).length > TEXT_LENGTH_MAX)

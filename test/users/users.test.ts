@@ -167,3 +167,27 @@ test('a password in a file may have the byte 0xa0, as the UTF-8 of à does', () 
   assert.equal(stage.say('AUTH', password), '+OK\r\n')
   assert.equal(stage.say('AUTH', 'a', password), '+OK\r\n')
 })
+
+function keyPatterns(count: number): string[] {
+  return Array.from({ length: count }, (_, i) => `~k${i}`)
+}
+
+test('a user whose stored form would have too many rules is refused', () => {
+  const stage = stageOf({ 'redis.conf': 'aclfile users.acl', 'users.acl': '' })
+  for (const rules of [
+    ['on', '>p', '+@all', ...keyPatterns(RULES_MAX - 3)],
+    Array<string>(2000).fill('(~k)'),
+  ]) {
+    assert.match(stage.say('ACL', 'SETUSER', 'big', ...rules), /at most \d+ rules/)
+    stage.files.set('users.acl', `user big ${rules.join(' ')}`)
+    assert.match(stage.say('ACL', 'LOAD'), /at most \d+ rules/)
+  }
+  assert.doesNotMatch(stage.say('ACL', 'USERS'), /big/)
+})
+
+test('requirepass gives a password to a default user that has the maximum number of rules', () => {
+  const stage = stageOf({ 'redis.conf': `user default on &* +@all ${keyPatterns(RULES_MAX - 3).join(' ')}` })
+  stage.node.state.users.restart(stage.wallMs, true)
+  assert.equal(stage.say('CONFIG', 'SET', 'requirepass', 'new'), '+OK\r\n')
+  assert.equal(stage.say('AUTH', 'new'), '+OK\r\n')
+})
