@@ -20,7 +20,6 @@ import type { CommandRow } from './command-row.ts'
 import { trackRead } from './connection/client-tracking.ts'
 import { removeExpiredFieldsOf } from './hashes/expired-fields.ts'
 import { isStoppable, ReplyLimit } from './reply-limit.ts'
-import { OVER_BUDGET } from './request-budget.ts'
 
 const RUN_CALLS_MAX = 256
 const SMALL_REQUEST_BYTES = 65536
@@ -177,7 +176,7 @@ export class Executor {
     const { budget } = this.call
     if (budget.admitsNextCommand() || isStoppable(row, args)) return true
     budget.isExceeded = true
-    session.writer.error(OVER_BUDGET)
+    session.writer.error(budget.error)
     return false
   }
 
@@ -188,6 +187,8 @@ export class Executor {
     const before = session.writer.length
     if (this.admitsQueued(session, row, args) && this.#fitsBudget(session, row, args))
       this.serve(session, row, args, false)
+    const changesLibrary = row.group === 'scripting' && (row.flags & WRITE) !== 0
+    if (changesLibrary && session.writer.bytes[before] !== ERROR_MARK) call.budget.isReversible = false
     if (!isStoppable(row, args)) call.budget.countOutput(session.writer.length - before)
     call.args = outerArgs
     call.row = outerRow
@@ -240,6 +241,7 @@ export class Executor {
   #executeInRun(call: Call, row: CommandRow, args: Args): void {
     if (row !== this.#runRow || this.#runCalls >= RUN_CALLS_MAX) {
       this.endTurn()
+      if (this.#suspended === null) call.budget.beginSingleCommand()
       this.#runRow = row
       this.#isRunForwarded = isForwarded(call.session)
       this.#runStartUs = this.#readUs()

@@ -29,7 +29,9 @@ import type { LargeValue } from '../store/collections/large-value.ts'
 import type { EffectLog } from '../store/effects/effect-log.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 
-export const OVER_BUDGET = 'ERR the request needs more memory than request-memory-limit allows: split it'
+const OVER_BUDGET = 'ERR the request needs more memory than request-memory-limit allows: split it'
+/** A rollback replaces the whole reply, so a client that sees this error can rely on it. */
+const OVER_BUDGET_AFTER_WRITES = `${OVER_BUDGET}. The earlier writes of this transaction or script were applied`
 
 /** What a Buffer takes on the heap besides its bytes, with a reference to it. */
 export const BUFFER_BYTES = 128
@@ -43,10 +45,13 @@ export class RequestBudget {
   reservedBytes = 0
   /** A transaction or script has had a command refused that it cannot do without. */
   isExceeded = false
+  /** False once a transaction has changed a function library: a rollback restores only keys. */
+  isReversible = true
   readonly #space: Keyspace
   readonly #effects: EffectLog
   /** By the earlier commands of a transaction or script. */
   #usedBytes = 0
+  #hasEarlierWrites = false
   #outputBytes = 0
   #storeBytesAtStart = 0
   #changesAtStart = 0
@@ -66,9 +71,21 @@ export class RequestBudget {
     return this.#space.changes !== this.#changesAtStart
   }
 
-  beginRequest(): void {
-    this.isExceeded = false
+  /** The error reply for a command that does not fit. */
+  get error(): string {
+    return this.#hasEarlierWrites ? OVER_BUDGET_AFTER_WRITES : OVER_BUDGET
+  }
+
+  /** A cheaper `beginRequest`, for requests that are neither transactions nor scripts. */
+  beginSingleCommand(): void {
     this.#usedBytes = 0
+    this.#hasEarlierWrites = false
+  }
+
+  beginRequest(): void {
+    this.beginSingleCommand()
+    this.isExceeded = false
+    this.isReversible = true
     this.#outputBytes = 0
     this.#storeBytesAtStart = this.#space.usedBytes()
     this.#changesAtStart = this.#space.changes
@@ -81,6 +98,7 @@ export class RequestBudget {
     const growthBytes = this.#space.usedBytes() - this.#storeBytesAtStart
     const effectBytes = this.#effects.recordedBytes - this.#effectBytesAtStart
     this.#usedBytes = Math.max(growthBytes, effectBytes, this.#outputBytes)
+    this.#hasEarlierWrites = this.hasWritten
     return !this.isExceeded && this.#usedBytes <= this.limits.memoryBytesMax
   }
 
@@ -92,13 +110,13 @@ export class RequestBudget {
   /** Stops the command unless it may allocate so many more bytes. Call it only before the first change. */
   reserve(bytes: number): void {
     this.reservedBytes += bytes
-    if (this.remainingBytes < 0) throw new CommandStopped(OVER_BUDGET)
+    if (this.remainingBytes < 0) throw new CommandStopped(this.error)
   }
 
   /** The same for a collection that the command is building beside the store. It is released if it has outgrown the budget. */
   checkResult(result: LargeValue): void {
     if (result.bytes + result.arenaBytes <= this.remainingBytes) return
     result.release()
-    throw new CommandStopped(OVER_BUDGET)
+    throw new CommandStopped(this.error)
   }
 }

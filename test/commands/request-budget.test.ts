@@ -16,6 +16,7 @@ const MB = 2 ** 20
 const LIMITS = ['proto-max-bulk-len', 'proto-max-reply-len', 'collection-size-limit', 'request-memory-limit']
 const SMALL = Object.fromEntries(LIMITS.map((name) => [name, '1mb']))
 const SIZES: attacks.Sizes = { hugeBytes: 100_000, tinyCount: 100, repeats: 50, manyRepeats: 50 }
+const GREEDY_SCRIPT = "for i = 1, 100 do redis.call('setrange', 'k' .. i, 400000, 'x') end"
 const OVER_BUDGET = /-ERR the request needs more memory than request-memory-limit/
 
 /** A primary that records its effects, and a replica that applies them. */
@@ -126,8 +127,7 @@ test('without replicas, a transaction or script that exceeds its budget keeps it
   assert.match(stage.say('EXEC'), /^\*4\r\n:1\r\n:1\r\n(?:-ERR the request needs more memory.*\r\n){2}$/)
   assert.equal(stage.say('EXISTS', 'c', 'd'), ':0\r\n')
   assert.equal(stage.say('COPY', 'big', 'c'), ':1\r\n', 'the next request has a budget of its own')
-  const script = "for i = 1, 100 do redis.call('setrange', 'k' .. i, 400000, 'x') end"
-  assert.match(stage.say('EVAL', script, '0'), OVER_BUDGET)
+  assert.match(stage.say('EVAL', GREEDY_SCRIPT, '0'), OVER_BUDGET)
   assert.equal(stage.say('EXISTS', 'k1', 'k4'), ':1\r\n')
 })
 
@@ -200,4 +200,17 @@ test('an expensive write is replicated as its result, unless the result is more 
   assert.equal(pair.replica.say('JSON.GET', 'small'), '$9\r\n{"abc":2}\r\n')
   verbsOf(1, 'JSON.SET', 'wide', '$', `{${Array.from({ length: 900 }, (_, i) => `"${100 + i}":0`)}}`)
   assert.deepEqual(verbsOf(1, 'JSON.MSET', 'wide', `$["100"${',"zzz"'.repeat(5000)}]`, '1'), [EFFECT_PUT])
+})
+
+test('the error of the budget says whether earlier writes were applied', () => {
+  const stage = new NodeStage(SMALL)
+  assert.match(stage.say('EVAL', GREEDY_SCRIPT, '0'), /earlier writes .* were applied/)
+  assert.match(stage.say('JSON.GET', 'missing', `$${'.a'.repeat(32_000)}`), /split it\r\n$/)
+})
+
+test('a fast command does not inherit the used budget of the previous request', () => {
+  const stage = new NodeStage(SMALL)
+  stage.say('SADD', 'set', 'a', 'b', 'c')
+  assert.match(stage.say('EVAL', GREEDY_SCRIPT, '0'), OVER_BUDGET)
+  assert.match(stage.say('SPOP', 'set', '2'), /^\*2/)
 })

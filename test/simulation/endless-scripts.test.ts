@@ -381,3 +381,20 @@ for (const placement of ['together', 'spread'])
       runUntilCalm(scene.mesh)
     }
   })
+
+test('a transaction over its budget is reported as discarded only if all its changes were undone', () => {
+  const scene = new Scene({ placement: 'together' })
+  const { key } = scene
+  scene.stepUs = 0
+  scene.say(1, 'CONFIG SET request-memory-limit 1mb')
+  scene.mesh.world.runFor(100)
+  const writes = [1, 2, 3, 4].map((n) => `SETRANGE ${key}${n} 400000 x`)
+  const execWith = (first: string): string => scene.say(1, 'MULTI', first, ...writes, 'EXEC').at(-1)!
+  for (const first of ['FLUSHALL', 'SWAPDB 0 1', `RENAME ${key}old ${key}new`]) {
+    assert.match(execWith(first), /Nothing was written/, first)
+    assert.deepEqual(scene.say(2, `GET ${key}old`, `EXISTS ${key}1 ${key}new`), ['1', '0'], first)
+    runUntilCalm(scene.mesh)
+  }
+  assert.doesNotMatch(execWith('FUNCTION FLUSH'), /EXECABORT/)
+  assert.deepEqual(scene.say(2, `EXISTS ${key}1`, `EXISTS ${key}4`), ['1', '0'])
+})

@@ -33,7 +33,6 @@ import {
   STALE,
   WRITE,
 } from '../command.ts'
-import { OVER_BUDGET } from '../request-budget.ts'
 
 const BAD_DATA = 'ERR Bad data format'
 const NO_REPLICATION =
@@ -132,7 +131,7 @@ function readPayload({ args: { bytes, ends, starts }, budget, node }: Call): str
   if (!(result instanceof RdbError)) return result && `${BAD_DATA}: the mesh cannot hold a value ${result}`
   if (result.fault !== 'too-large') return BAD_DATA
   if (bytesMax === maxmemory) return OUT_OF_MEMORY
-  return bytesMax === collectionBytesMax ? TOO_LARGE : OVER_BUDGET
+  return bytesMax === collectionBytesMax ? TOO_LARGE : budget.error
 }
 
 /** The store parses a JSON document without a limit, because replicas use the same code. So try it within the budget first. */

@@ -39,7 +39,7 @@ export function rollBackIfOverBudget(
   { budget, node, versionBeforeRequest }: Call,
   session: Session,
 ): boolean {
-  if (!budget.isExceeded || !budget.hasWritten) return false
+  if (!budget.isExceeded || !budget.hasWritten || !budget.isReversible) return false
   if (node.scripting.peers?.rollback.areOwnersUpToDate(versionBeforeRequest) !== true) return false
   undoWrites(node, versionBeforeRequest)
   node.log.warning(
