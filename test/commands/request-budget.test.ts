@@ -214,3 +214,24 @@ test('a fast command does not inherit the used budget of the previous request', 
   assert.match(stage.say('EVAL', GREEDY_SCRIPT, '0'), OVER_BUDGET)
   assert.match(stage.say('SPOP', 'set', '2'), /^\*2/)
 })
+
+test('BITOP does not read a repeated source again and again, and is replicated as its result', (context) => {
+  const pair = new Pair({})
+  pair.run([['MSET', 'a', '\x03', 'b', '\x06']])
+  pair.replicate()
+  const reads = context.mock.method(pair.primary.node.space.entries, 'valueBuffer').mock
+  const cases = [
+    ['AND', 100, 2],
+    ['OR', 100, 7],
+    ['XOR', 100, 3],
+    ['XOR', 101, 5],
+    ['ONE', 101, 1],
+  ] as const
+  for (const [operation, count, result] of cases) {
+    reads.resetCalls()
+    pair.run([['BITOP', operation, 'result', 'a', ...new Array<string>(count).fill('b')]])
+    assert.ok(reads.callCount() < 10, operation)
+    assert.deepEqual(pair.replicate(), [EFFECT_PUT])
+    assert.equal(pair.replica.say('GET', 'result'), `$1\r\n${String.fromCharCode(result)}\r\n`)
+  }
+})

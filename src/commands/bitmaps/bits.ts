@@ -192,12 +192,12 @@ function bitop(call: Call): void {
 /** Shorter strings and missing keys count as padded with zeros. */
 function combine(call: Call, operation: Operation, length: number): Buffer {
   const result = Buffer.alloc(length)
-  const first = sourceAt(call, 3)
+  const first = bytesOf(call, call.peek(3))
   /** The bits that several sources have. */
   const repeated = Buffer.alloc(operation === 'ONE' ? length : 0)
   if (!comparesWithFirst(operation)) first.copy(result)
-  for (let i = 4; i < call.args.count; i++) {
-    const source = sourceAt(call, i)
+  for (const ref of otherSources(call, operation)) {
+    const source = bytesOf(call, ref)
     if (operation === 'ONE')
       for (let at = 0; at < source.length; at++) repeated[at]! |= result[at]! & source[at]!
     if (operation === 'AND') {
@@ -218,9 +218,19 @@ function combine(call: Call, operation: Operation, length: number): Buffer {
   return result
 }
 
-function sourceAt(call: Call, i: number): Buffer {
+/** The sources after the first, without repetitions that cannot change the result. So the size of the data bounds the work. */
+function otherSources(call: Call, operation: Operation): number[] {
+  const counts = new Map<number, number>()
+  for (let i = 4; i < call.args.count; i++) {
+    const ref = call.peek(i)
+    const count = (counts.get(ref) ?? 0) + 1
+    counts.set(ref, operation === 'XOR' ? count % 2 : Math.min(count, operation === 'ONE' ? 2 : 1))
+  }
+  return [...counts].flatMap(([ref, count]) => new Array<number>(count).fill(ref))
+}
+
+function bytesOf(call: Call, ref: number): Buffer {
   const { entries } = call.space
-  const ref = call.peek(i)
   if (ref === 0) return Buffer.alloc(0)
   const start = entries.valueStart(ref)
   return entries.valueBuffer(ref).subarray(start, start + entries.valueLength(ref))
