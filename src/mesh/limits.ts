@@ -215,6 +215,15 @@ const ROWS: readonly Row[] = [
     read: ({ edgeLinks, pool }) => [edgeLinks.count, pool.limits.edgesCountMax, pool.counters.edgesRefused],
   },
   {
+    name: 'edge-input-bytes',
+    beyond: 'the link with the longest incomplete frame is closed',
+    read: ({ pool: { context } }) => [
+      context.edgeInput.bytes,
+      context.edgePolicy.inputBytesMax(),
+      context.edgeInput.closedCount,
+    ],
+  },
+  {
     name: 'unconfirmed-bytes-per-peer',
     beyond: 'the peer gets hints instead',
     read: ({ batches }) => [

@@ -11,6 +11,7 @@ import { SlabPool } from '../../resp/index.ts'
 import type { Log } from '../log/log.ts'
 import { RepeatLimit } from '../log/repeat-limit.ts'
 import { Pause } from '../scheduling/pause.ts'
+import { EdgeInput } from './edge-input.ts'
 import { frameBytesMax, HeaderCodec } from './frame.ts'
 import { NO_GENERATION } from './link-fencing.ts'
 import {
@@ -78,12 +79,17 @@ export const ANY_MESH: MeshCheck = {
   admits: () => true,
 }
 
-const ANY_EDGE: EdgePolicy = { refusalOf: () => undefined, frameBytesMax: () => frameBytesMax }
+const ANY_EDGE: EdgePolicy = {
+  refusalOf: () => undefined,
+  frameBytesMax: () => frameBytesMax,
+  inputBytesMax: () => Number.POSITIVE_INFINITY,
+}
 
 export class LinkContext {
   readonly identity: NodeIdentity
   readonly meshes: MeshCheck
   readonly edgePolicy: EdgePolicy
+  readonly edgeInput: EdgeInput
   readonly ports: MeshPorts
   readonly limits: LinkLimits
   readonly verbs: Verbs
@@ -129,6 +135,7 @@ export class LinkContext {
     this.identity = options.identity
     this.meshes = options.meshes ?? ANY_MESH
     this.edgePolicy = options.edgePolicy ?? ANY_EDGE
+    this.edgeInput = new EdgeInput(this.edgePolicy)
     this.ports = options.ports
     this.limits = { ...defaultLinkLimits(), ...options.linkLimits }
     this.pause = options.pause ?? new Pause()

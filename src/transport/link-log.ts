@@ -54,6 +54,11 @@ export class LinkLog {
     )
   }
 
+  inputOverflow(): void {
+    const sentence = `the link with ${this.#remote} was closed because the incomplete frames of edge nodes exceed the limit edge-input-bytes: send fewer large requests at a time, or add memory`
+    this.#seldom('bad-frame', 'overflow', sentence)
+  }
+
   damaged(): void {
     const sentence = `the connection with ${this.#remote} was closed because TLS has found changed bytes: check the network`
     this.#seldom('bad-frame', 'damaged', sentence)

@@ -55,12 +55,14 @@ export interface MeshCheck {
   admits(peer: PeerIdentity, mesh: PeerMesh): boolean
 }
 
-/** What a data node allows its edge nodes. Both answers may change while a link is up. */
+/** What a data node allows its edge nodes. The answers may change while a link is up. */
 export interface EdgePolicy {
   /** Why the edge key of this user is not accepted now; undefined: it is. */
   refusalOf(edgeUser: string): 'user' | 'starting' | undefined
   /** The longest frame that an edge node may send. */
   frameBytesMax(): number
+  /** The limit for the incomplete frames of all edge nodes together. */
+  inputBytesMax(): number
 }
 
 export const noPeer: PeerIdentity = {

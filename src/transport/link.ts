@@ -307,11 +307,17 @@ export class Link implements ReceivingLink, WireEvents {
     if (length > 0) this.#isFirstChunk = false
     try {
       if (!this.#reader.onBytes(chunk, this, length)) this.#refuseLength()
+      if (this.peer.isEdge && this.isUp) this.context.edgeInput.update(this, this.#reader.pendingBytes)
     } catch (error) {
       // First the owner: if it stops the node, nothing more may leave.
       this.context.onFault(error)
       this.close('fault')
     }
+  }
+
+  onInputOverflow(): void {
+    this.#log.inputOverflow()
+    this.close('capacity')
   }
 
   onDrain(): void {
@@ -495,6 +501,7 @@ export class Link implements ReceivingLink, WireEvents {
     this.state = 'closed'
     this.#wire = undefined
     this.fencing.onClosed()
+    this.context.edgeInput.remove(this)
     this.context.counters.linksClosed++
     this.#exchange.onClosed(reason)
     this.#log.closed(reason)

@@ -152,6 +152,7 @@ const REACHED: Readonly<Record<string, Reached>> = {
     'simulation/edge-nodes',
     'edge nodes beyond the limit are refused, and data nodes still join',
   ],
+  'edge-input-bytes': ['simulation/edge-keys', 'the incomplete frames of all edge nodes have a common limit'],
   'gossip-rumours': ['gossip/swim-limits', 'the queue of broadcasts is limited and counts what it drops'],
 }
 

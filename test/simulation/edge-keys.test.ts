@@ -188,3 +188,20 @@ test('a request that outlives the link of its edge node does not run as a truste
   assert.equal(routing.requests.userOf(id).isUnrestricted, false)
   assert.match(admin.call('LLEN bank:jobs'), /1$/)
 })
+
+test('the incomplete frames of all edge nodes have a common limit', () => {
+  const { edges, mesh, primary, untilLinked } = shopScene({ maxmemory: '128mb' })
+  const ids = [0, 1, 2].map((number) => edges.start(number).mesh.settings.id)
+  untilLinked()
+  const { pool } = mesh.nodes[primary]!.mesh
+  const links = ids.map((id) => pool.to(id)!)
+  const frame = Buffer.alloc(60 * MB)
+  frame.writeUInt32BE(frame.length)
+  for (const [at, megabytes] of [50, 60, 20].entries()) links[at]!.onBytes(frame, megabytes * MB)
+  assert.deepEqual(
+    links.map(({ state }) => state),
+    ['up', 'closed', 'up'],
+  )
+  pool.closeLinks()
+  assert.deepEqual([pool.context.edgeInput.bytes, pool.context.edgeInput.closedCount], [0, 1])
+})

@@ -1,6 +1,7 @@
 /**
  * Edge policy: what a data node allows its edge nodes. They run next to applications, so they get the limits of clients.
  */
+import { shareOf } from '../../config/index.ts'
 import { BROUGHT_BYTES_MAX } from '../../routing/internal-commands/fetch-keys.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { frameBytesMax } from '../../transport/frame.ts'
@@ -8,6 +9,7 @@ import type { EdgePolicy } from '../../transport/link-ports.ts'
 
 /** For what travels with the requests of a frame: their headers, the rules of their user, and watched keys. */
 const OVERHEAD_BYTES = 4 * 2 ** 20
+const INPUT_BYTES_MAX = 2 ** 31
 
 export function edgePolicyOf({ config, users }: NodeState): EdgePolicy {
   return {
@@ -20,6 +22,9 @@ export function edgePolicyOf({ config, users }: NodeState): EdgePolicy {
     frameBytesMax() {
       const requestBytes = Math.max(config.number('client-query-buffer-limit'), BROUGHT_BYTES_MAX)
       return Math.min(frameBytesMax, requestBytes + OVERHEAD_BYTES)
+    },
+    inputBytesMax() {
+      return Math.max(this.frameBytesMax(), shareOf(config.memoryBytes, 1 / 4, INPUT_BYTES_MAX))
     },
   }
 }
