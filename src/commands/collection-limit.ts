@@ -6,6 +6,7 @@
  */
 import type { Args, ReplyWriter } from '../../resp/index.ts'
 import { firstByteOf, lastByteOf } from '../session/kept-args.ts'
+import { COLLECTION_BYTES_MAX } from '../session/request-limits.ts'
 import type { LargeValue } from '../store/collections/large-value.ts'
 import { TYPE_LIST } from '../store/entry.ts'
 import { valueTypeOf } from '../store/entry-codec.ts'
@@ -22,6 +23,8 @@ interface Growth {
 
 /** Consumers must be able to empty a full stream, so their pending entries may use this much more. */
 const DELIVERIES_SHARE = 1 / 32
+/** The size of a collection depends on the requests that built it, so a full one needs more room to be imported again. */
+const IMPORT_FACTOR = 1.25
 const PENDING_ENTRY_BYTES = 40
 /** How much longer an element can be in its encoding: that of a list, and that of a packed collection, such as an integer. */
 export const LIST_ELEMENT_BYTES = 4
@@ -33,8 +36,8 @@ export const TOO_LARGE =
 
 /** True if the entry (0: none) cannot take these bytes and the arguments of the request; then the error is replied. */
 export function refusesGrowth(call: Growth, ref: number, moreBytes = 0): boolean {
-  const { args, budget, space } = call
-  const roomBytes = budget.limits.collectionBytesMax - moreBytes - bytesOfRequest(args)
+  const { args, space } = call
+  const roomBytes = bytesMaxOf(call) - moreBytes - bytesOfRequest(args)
   if (ref === 0 ? roomBytes >= 0 : fits(space, ref, roomBytes)) return false
   call.reply.error(TOO_LARGE)
   return true
@@ -52,6 +55,13 @@ export function refusesResult(call: Growth, result: LargeValue): boolean {
   const isRefused = refusesGrowth(call, 0, result.bytes + result.arenaBytes)
   if (isRefused) result.release()
   return isRefused
+}
+
+function bytesMaxOf({ budget, space }: Growth): number {
+  const { collectionBytesMax } = budget.limits
+  const isImporting = space.isExpirySuspended
+  if (!isImporting || collectionBytesMax >= COLLECTION_BYTES_MAX) return collectionBytesMax
+  return Math.min(Math.floor(collectionBytesMax * IMPORT_FACTOR), COLLECTION_BYTES_MAX)
 }
 
 function bytesOfRequest(args: Args): number {

@@ -4,6 +4,9 @@
  */
 import { carriedBytesMax } from '../transport/frame.ts'
 
+/** The highest `collection-size-limit`: a collection travels to another node in one frame. */
+export const COLLECTION_BYTES_MAX = 600 * 2 ** 20
+
 export interface RequestLimits {
   /** `proto-max-bulk-len`, and at most what fits into a frame: a node that is alone may get peers at any time. */
   stringBytesMax: number
@@ -17,7 +20,7 @@ export interface RequestLimits {
 export function defaultRequestLimits(): RequestLimits {
   return {
     stringBytesMax: 512 * 2 ** 20,
-    collectionBytesMax: 600 * 2 ** 20,
+    collectionBytesMax: COLLECTION_BYTES_MAX,
     memoryBytesMax: Number.POSITIVE_INFINITY,
   }
 }

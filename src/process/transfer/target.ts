@@ -20,10 +20,20 @@ import { type DumpedKey, FileKey, type RdbRecord, shown } from '../../rdb/rdb-fi
 import { RDB } from '../../rdb/rdb-types.ts'
 import { digestOf, entryOfPayload } from '../../rdb/value-digest.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import { DATABASE_COUNT, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from '../../store/entry.ts'
+import {
+  DATABASE_COUNT,
+  TYPE_HASH,
+  TYPE_JSON,
+  TYPE_LIST,
+  TYPE_SET,
+  TYPE_SORTED_SET,
+  TYPE_STREAM,
+  TYPE_STRING,
+} from '../../store/entry.ts'
 import { ABSENT, dumpKeys, millisecondsOf } from './key-pages.ts'
 import { CHUNK_BYTES } from './rdb-input.ts'
 import { mayPass, type Request, type Server, TransferError } from './server.ts'
+import { streamPiecesOf } from './stream-pieces.ts'
 
 /** The most names that an import keeps of dirty keys, and of skipped ones. */
 export const NAMES_MAX = 1_000_000
@@ -31,7 +41,7 @@ export const IN_HIGH_DATABASE = `in a database above ${DATABASE_COUNT - 1}`
 /** The lease of the import. If the importer dies, keys expire again after this time. */
 const SUSPENSION_MS = 15_000
 const RENEWAL_MS = 3000
-/** A node does nothing else while it restores a value, so a longer collection is added in pieces. */
+/** A longer payload would block a node, and may exceed its `proto-max-bulk-len`. Its value is written with ordinary commands. */
 const WHOLE_BYTES_MAX = 4 * CHUNK_BYTES
 const PIECE_ELEMENTS = 8192
 const ADDERS: Readonly<Record<number, string>> = {
@@ -93,11 +103,11 @@ export class Target {
     for (const key of keys)
       if (lengthOf(key) <= WHOLE_BYTES_MAX || !(await this.#writePieces(key))) whole.push(key)
     const requests = [['SELECT', database], ...requestsOf(whole)]
-    return this.#send({ length: requests.length, bytes: encodeRequests(requests) }, keys.length)
+    return this.#send({ length: requests.length, bytes: encodeRequests(requests) }, database, keys.length)
   }
 
   /** Only bytes wait for the replies. With the objects of all keys in flight, a quarter of the work would be garbage collection. */
-  async #send(requests: EncodedRequests, keyCount: number): Promise<void> {
+  async #send(requests: EncodedRequests, database: number, keyCount: number): Promise<void> {
     const replies = await this.mesh.send(requests)
     this.mesh.expect(replies[0]!, 'SELECT')
     if (replies.some((reply) => reply instanceof ReplyError)) {
@@ -105,7 +115,11 @@ export class Target {
       let start = 0
       for (const reply of replies) {
         const request = bytes.subarray(start, (start = replyEnd(bytes, start)))
-        if (reply instanceof ReplyError) this.#judge(reply, keyOf(request))
+        if (!(reply instanceof ReplyError)) continue
+        const key = keyOf(request, database)
+        // A short payload can expand to more than one request may allocate.
+        const isOverBudget = reply.message.includes('request-memory-limit')
+        if (!isOverBudget || !(await this.#writePieces(key))) this.#judge(reply, key)
       }
     }
     this.keyCount += keyCount
@@ -136,9 +150,9 @@ export class Target {
       throw new TransferError('the mesh is full: raise its maxmemory, or add nodes')
   }
 
-  #judge(reply: ReplyError, { name, payload }: Pick<DumpedKey, 'name' | 'payload'>): void {
+  #judge(reply: ReplyError, { name, payload }: DumpedKey): void {
     this.assertRoom(reply)
-    if (/^ERR .*(?:larger than|too long)/.test(reply.message))
+    if (/^ERR .*(?:larger than|too long|exceeds maximum)/.test(reply.message))
       return this.skipped.add(name, 'that are too large')
     if (!reply.message.startsWith('ERR Bad data')) this.mesh.expect(reply, 'RESTORE')
     const entry = entryOfPayload(payload)
@@ -148,10 +162,10 @@ export class Target {
     )
   }
 
-  /** False: the value cannot be divided. RPUSH must not run twice, so after a failure the key begins again. */
+  /** False: the value cannot be read. RPUSH must not run twice, so after a failure the key begins again. */
   async #writePieces(key: DumpedKey): Promise<boolean> {
     const entry = entryOfPayload(key.payload, false, new ByteWriter())
-    if (typeof entry === 'string' || ADDERS[entry.bytes[0]!] === undefined) return false
+    if (typeof entry === 'string') return false
     await this.mesh.repeat(async () => {
       for (const requests of piecesOf(key, entry)) {
         const replies = await this.mesh.sendOnce([['SELECT', key.database], ...requests])
@@ -204,12 +218,14 @@ function restoreOf(name: Buffer | ByteRange, payload: Buffer | ByteRange, expiry
     : ['RESTORE', name, timeOf(expiryMs), payload, 'REPLACE', 'ABSTTL']
 }
 
-/** Reads one of these requests back. It may be beyond the limits of the request parser. Only RESTORE has a payload. */
-function keyOf(request: Buffer): Pick<DumpedKey, 'name' | 'payload'> {
+/** Reads one of these requests back. It may be beyond the limits of the request parser. Only RESTORE gives payload and expiry. */
+function keyOf(request: Buffer, database: number): DumpedKey {
   const words: Buffer[] = []
   for (let at = request.indexOf('$'); at < request.length; at = replyEnd(request, at))
     words.push(request.subarray(request.indexOf('\n', at) + 1, replyEnd(request, at) - 2))
-  return { name: words[1]!, payload: String(words[0]) === 'RESTORE' ? words[3]! : ABSENT }
+  const name = words[1]!
+  if (String(words[0]) !== 'RESTORE') return { database, name, expiryMs: 0, payload: ABSENT }
+  return { database, name, expiryMs: Number(String(words[2])), payload: words[3]! }
 }
 
 /** The latest expiry is kept as 2^63, which is one too many. */
@@ -219,8 +235,19 @@ function timeOf(expiryMs: number): Argument {
 
 function* piecesOf({ expiryMs, name }: DumpedKey, entry: ByteWriter): Iterable<Request[]> {
   const elements = new EntryElements(entry)
-  const { bytes, isExpiring, type } = elements
+  const { bytes, type } = elements
   yield [['DEL', name]]
+  if (type === TYPE_STREAM) yield* streamPiecesOf(name, entry)
+  else if (type === TYPE_STRING || type === TYPE_JSON) {
+    elements.next()
+    const value = bytes.subarray(elements.start, elements.stop)
+    yield [type === TYPE_STRING ? ['SET', name, value] : ['JSON.SET', name, '$', value]]
+  } else yield* collectionPiecesOf(name, elements)
+  if (expiryMs !== 0) yield [['PEXPIREAT', name, timeOf(expiryMs)]]
+}
+
+function* collectionPiecesOf(name: Buffer, elements: EntryElements): Iterable<Request[]> {
+  const { bytes, isExpiring, type } = elements
   for (let hasMore = elements.next(); hasMore; ) {
     const words: Argument[] = [ADDERS[type]!, name]
     const requests = [words]
@@ -236,7 +263,6 @@ function* piecesOf({ expiryMs, name }: DumpedKey, entry: ByteWriter): Iterable<R
     }
     yield requests
   }
-  if (expiryMs !== 0) yield [['PEXPIREAT', name, timeOf(expiryMs)]]
 }
 
 function isEqual(one: DumpedKey, other: DumpedKey, nowMs: number, errorMs: number): boolean {
