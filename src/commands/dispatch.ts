@@ -9,6 +9,7 @@ import { refusesWhileSubscribed } from '../session/channels.ts'
 import type { Resume } from '../session/clients.ts'
 import type { NodeDisk } from '../session/disk.ts'
 import type { NodeState } from '../session/node-state.ts'
+import { dumpAllowanceBytes } from '../session/request-limits.ts'
 import type { RequestRouter } from '../session/request-router.ts'
 import type { RunningScript } from '../session/scripting.ts'
 import type { Session, SessionTracer } from '../session/session.ts'
@@ -33,6 +34,7 @@ import type { CommandTable } from './command-table.ts'
 import { endCaching, trackForwarded } from './connection/client-tracking.ts'
 import type { Executor } from './execute.ts'
 import { needsWriteQuorum } from './scripting/script-lookup.ts'
+import { hasLongerArgument, STRING_TOO_LONG } from './strings/string-limit.ts'
 import { runQueue } from './transactions/transactions.ts'
 import { noRoomError, writeRefusal } from './write-refusals.ts'
 
@@ -360,7 +362,7 @@ export class Dispatch {
     if (isChecked && !this.#admitsUser(session, row, args)) return null
     if (session.isProxied && !row.travels) return this.#reject(session, row, NOT_FOR_PEERS)
     if (args.requestEnd - args.requestStart > SHORT_REQUEST_BYTES) {
-      const refusal = this.#refusesLength(session, args)
+      const refusal = this.#refusesLength(session, row, args)
       if (refusal !== undefined) return this.#reject(session, row, refusal)
     }
     if ((flags & NO_MULTI) !== 0 && session.transaction !== null) {
@@ -388,17 +390,18 @@ export class Dispatch {
     return row
   }
 
-  /** The parser checks the requests of clients. A forwarded request has passed only the limits of its coordinator, if any. */
-  #refusesLength(session: Session, args: Args): string | undefined {
+  /** The parser grants the allowance of RESTORE to any command. A forwarded request has passed only the limits of its coordinator. */
+  #refusesLength(session: Session, row: CommandRow, args: Args): string | undefined {
     const { config } = this.#node
     const length = args.requestEnd - args.requestStart
     if (length > carriedBytesMax) return TOO_LONG
-    if (!session.isProxied) return undefined
-    if (length > config.number('client-query-buffer-limit')) return ABOVE_QUERY_LIMIT
-    const bulkBytesMax = config.number('proto-max-bulk-len')
-    for (let i = 0; i < args.count; i++)
-      if (args.ends[i]! - args.starts[i]! > bulkBytesMax) return ABOVE_BULK_LIMIT
-    return undefined
+    const allowanceBytes = dumpAllowanceBytes(config)
+    if (!session.isProxied && allowanceBytes === 0) return undefined
+    if (session.isProxied && length > config.number('client-query-buffer-limit')) return ABOVE_QUERY_LIMIT
+    const bulkBytesMax =
+      config.number('proto-max-bulk-len') + (row.name.startsWith('restore') ? allowanceBytes : 0)
+    if (!hasLongerArgument(args, bulkBytesMax)) return undefined
+    return session.isProxied ? ABOVE_BULK_LIMIT : STRING_TOO_LONG
   }
 
   /** Memory has become full since the transaction has queued a command that needs some. */

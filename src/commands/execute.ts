@@ -20,6 +20,7 @@ import type { CommandRow } from './command-row.ts'
 import { trackRead } from './connection/client-tracking.ts'
 import { removeExpiredFieldsOf } from './hashes/expired-fields.ts'
 import { isStoppable, ReplyLimit } from './reply-limit.ts'
+import { hasLongerArgument, STRING_TOO_LONG, stringBytesMax } from './strings/string-limit.ts'
 
 const RUN_CALLS_MAX = 256
 const SMALL_REQUEST_BYTES = 65536
@@ -200,6 +201,9 @@ export class Executor {
   executeForScript(session: Session, row: CommandRow, args: Args): void {
     session.replyStart = session.writer.length
     if (!this.#fitsBudget(session, row, args)) return
+    // No parser has checked these arguments. RESTORE checks the value in its payload.
+    if (!this.#isSmall(args) && row.name !== 'restore' && hasLongerArgument(args, stringBytesMax(this.call)))
+      return session.writer.error(STRING_TOO_LONG)
     this.execute(session, row, args, false)
     const { monitors } = this.#node
     if (monitors.isWatched && (row.flags & ADMIN) === 0) monitors.feed(session, args, this.call.nowMs, 'lua')

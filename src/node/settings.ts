@@ -7,6 +7,7 @@ import { shareOf } from '../config/container-memory.ts'
 import type { Config, DirectiveName } from '../config/index.ts'
 import type { LogLevel } from '../log/log.ts'
 import type { NodeState } from '../session/node-state.ts'
+import { dumpAllowanceBytes } from '../session/request-limits.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { Defragmentation } from '../store/memory/defragmentation.ts'
@@ -113,7 +114,7 @@ const SETTINGS: readonly Setting[] = [
     directives: ['client-query-buffer-limit', 'proto-max-bulk-len'],
     apply: (node, config) => {
       node.serverLimits.parser.queryBytesMax = config.number('client-query-buffer-limit')
-      node.serverLimits.parser.bulkBytesMax = config.number('proto-max-bulk-len')
+      node.serverLimits.parser.bulkBytesMax = config.number('proto-max-bulk-len') + dumpAllowanceBytes(config)
     },
   },
   {

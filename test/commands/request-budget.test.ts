@@ -49,6 +49,13 @@ class Pair {
   }
 }
 
+function dumpOf(stage: NodeStage, key: string): string {
+  return stage
+    .say('DUMP', key)
+    .replace(/^\$\d+\r\n/, '')
+    .slice(0, -2)
+}
+
 /** Returns the reply. */
 function attack(pair: Pair, requests: readonly attacks.Request[], targetName: string): string {
   const { effects, space } = pair.primary.node
@@ -146,10 +153,7 @@ test('RESTORE counts what a short payload becomes in the store', () => {
   source.sayList(['SADD', 'set', ...Array.from({ length: 50_000 }, (_, i) => String(i))])
   source.say('JSON.SET', 'object', '$', `{${Array.from({ length: 50_000 }, (_, i) => `"${i}":0`)}}`)
   for (const key of ['set', 'object']) {
-    const payload = source
-      .say('DUMP', key)
-      .replace(/^\$\d+\r\n/, '')
-      .slice(0, -2)
+    const payload = dumpOf(source, key)
     assert.match(
       new NodeStage({ 'request-memory-limit': '1mb' }).say('RESTORE', key, '0', payload),
       OVER_BUDGET,
@@ -234,4 +238,21 @@ test('BITOP does not read a repeated source again and again, and is replicated a
     assert.deepEqual(pair.replicate(), [EFFECT_PUT])
     assert.equal(pair.replica.say('GET', 'result'), `$1\r\n${String.fromCharCode(result)}\r\n`)
   }
+})
+
+test('neither RESTORE, a script nor a JSON command stores a value that is too long to be imported again', () => {
+  const source = new NodeStage()
+  source.say('SETRANGE', 'k', String(MB), 'x')
+  const stage = new NodeStage({ 'proto-max-bulk-len': '1mb' })
+  const half = `"${'x'.repeat(MB / 2)}"`
+  stage.say('JSON.SET', 'json', '$', half)
+  const replies = [
+    stage.say('RESTORE', 'k', '0', dumpOf(source, 'k')),
+    stage.say('EVAL', "return redis.call('set', 'k', ('x'):rep(2^20 + 1))", '0'),
+    stage.say('JSON.STRAPPEND', 'json', '$', half),
+  ]
+  assert.deepEqual(
+    replies.filter((reply) => !reply.includes('proto-max-bulk-len')),
+    [],
+  )
 })

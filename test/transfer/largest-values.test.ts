@@ -81,3 +81,13 @@ test(
     return assertRoundTrip(t, fill, ['LLEN list', 'SCARD set', 'PEXPIRETIME set'])
   },
 )
+
+test('RESTORE takes the dump of the longest string, but SET takes no longer string', OPTIONS, async (t) => {
+  const small = await SmallMesh.start(t, 'auto')
+  const [primary, replica] = await small.mesh.byRank()
+  const [direct, forwarded] = [await clientOf(t, primary!), await clientOf(t, replica!)]
+  await direct.call('SETRANGE', 'k', 16 * MB - 1, 'x')
+  const payload = (await direct.call('DUMP', 'k')) as Buffer
+  assert.equal(String(await forwarded.call('RESTORE', 'copy', 0, payload)), 'OK')
+  assert.match(String(await direct.pipeline([['SET', 'copy', payload]])), /proto-max-bulk-len/)
+})

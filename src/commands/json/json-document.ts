@@ -18,6 +18,7 @@ import {
 } from '../../store/json/json-text.ts'
 import type { Call } from '../call.ts'
 import { BUFFER_BYTES, type RequestBudget } from '../request-budget.ts'
+import { STRING_TOO_LONG } from '../strings/string-limit.ts'
 import { JsonError, type Operand, type Selector, type Step, type Test } from './json-path.ts'
 
 /** A value of a document. */
@@ -167,6 +168,8 @@ export class JsonDocument {
     }
     length += bytes.copy(out, length, from)
     if (length > JSON_BYTES_MAX) throw new JsonError(JSON_TOO_LARGE)
+    if (length > Math.max(bytes.length, this.#work.budget.limits.stringBytesMax))
+      throw new JsonError(STRING_TOO_LONG)
     return out.subarray(0, length)
   }
 

@@ -10,7 +10,7 @@ import { writePayload } from '../../rdb/write-value.ts'
 import { WRONG_FOOTER } from '../../scripting/function-dump.ts'
 import type { Migration } from '../../session/key-transfers.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
-import { TYPE_JSON } from '../../store/entry.ts'
+import { TYPE_JSON, TYPE_STRING } from '../../store/entry.ts'
 import { readEntry } from '../../store/entry-codec.ts'
 import { lfuWord, lruClock } from '../../store/eviction/access.ts'
 import { compact } from '../../store/json/json-text.ts'
@@ -33,6 +33,8 @@ import {
   STALE,
   WRITE,
 } from '../command.ts'
+import { CommandStopped } from '../request-budget.ts'
+import { STRING_TOO_LONG } from '../strings/string-limit.ts'
 
 const BAD_DATA = 'ERR Bad data format'
 const NO_REPLICATION =
@@ -73,7 +75,7 @@ function restore(call: Call): void {
   let made = 0
   try {
     if (isStored) {
-      checkDocumentCost(call)
+      checkStringOrDocument(call)
       made = readEntry(space, call.database, args.bytes, args.starts[1]!, args.ends[1]!, input)
     }
   } finally {
@@ -134,11 +136,13 @@ function readPayload({ args: { bytes, ends, starts }, budget, node }: Call): str
   return bytesMax === collectionBytesMax ? TOO_LARGE : budget.error
 }
 
-/** The store parses a JSON document without a limit, because replicas use the same code. So try it within the budget first. */
-function checkDocumentCost({ budget }: Call): void {
+/** The store applies no limits of this node, because replicas use the same code. So check the length and the cost of parsing first. */
+function checkStringOrDocument({ budget }: Call): void {
   const elements = new EntryElements(scratch)
-  if (elements.type === TYPE_JSON && elements.next())
-    compact(elements.bytes.subarray(elements.start, elements.stop), budget)
+  if (elements.type !== TYPE_STRING && elements.type !== TYPE_JSON) return
+  elements.next()
+  if (elements.stop - elements.start > budget.limits.stringBytesMax) throw new CommandStopped(STRING_TOO_LONG)
+  if (elements.type === TYPE_JSON) compact(elements.bytes.subarray(elements.start, elements.stop), budget)
 }
 
 /** The argument with the word KEYS; 0: there is none. */

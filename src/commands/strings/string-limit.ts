@@ -1,5 +1,8 @@
 /** The maximum length of a string (request-budget.ts, rule 1). */
+import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../call.ts'
+
+export const STRING_TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)'
 
 export function stringBytesMax({ budget }: Call): number {
   return budget.limits.stringBytesMax
@@ -8,6 +11,11 @@ export function stringBytesMax({ budget }: Call): number {
 /** True if `byteCount` is too long for a string; then the error is replied. */
 export function refusesLength(call: Call, byteCount: number): boolean {
   if (byteCount <= stringBytesMax(call)) return false
-  call.reply.error('ERR string exceeds maximum allowed size (proto-max-bulk-len)')
+  call.reply.error(STRING_TOO_LONG)
   return true
+}
+
+export function hasLongerArgument(args: Args, bytesMax: number): boolean {
+  for (let i = 0; i < args.count; i++) if (args.length(i) > bytesMax) return true
+  return false
 }
