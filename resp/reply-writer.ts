@@ -7,7 +7,7 @@
 
 import { Buffer } from 'node:buffer'
 import { copyBytes } from './bytes.ts'
-import { takeLarge } from './large-buffers.ts'
+import { giveLarge, takeLarge } from './large-buffers.ts'
 import type { SlabPool } from './slab-pool.ts'
 
 const nothing: Buffer = Buffer.alloc(0)
@@ -93,6 +93,20 @@ export class ReplyWriter {
     const at = this.#bulkHeader(36, length)
     copyBytes(bytes, start, end, this.bytes, at)
     this.#lineEnd(at + length)
+  }
+
+  /** Writes buffer[0, length), and takes over that buffer of the large pool. If it has room for the earlier output, no second one is needed. */
+  adoptBulk(buffer: Buffer, length: number): void {
+    const start = this.length + headerBytesMax
+    const needed = start + length + 2
+    if (needed > buffer.length) {
+      this.bulk(buffer, 0, length)
+      return giveLarge(buffer)
+    }
+    if (needed > this.#lengthMax()) this.limit!.onExcess(needed)
+    buffer.copyWithin(start, 0, length)
+    this.#moveTo(buffer)
+    this.bulk(buffer, start, start + length)
   }
 
   bulkBuffer(buffer: Uint8Array): void {
@@ -248,8 +262,11 @@ export class ReplyWriter {
   }
 
   #grow(needed: number): void {
+    this.#moveTo(needed <= this.#slabs.bytes ? this.#slabs.take(needed) : this.#takeLarge(needed))
+  }
+
+  #moveTo(bigger: Buffer): void {
     const old = this.bytes
-    const bigger = needed <= this.#slabs.bytes ? this.#slabs.take(needed) : this.#takeLarge(needed)
     this.bytes = bigger
     if (old.length === 0) return
     old.copy(bigger, 0, 0, this.length)

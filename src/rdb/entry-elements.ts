@@ -2,9 +2,16 @@
  * Entry elements [Machine]: walks over the bytes of an entry (store/entry-codec.ts) that this process has made. A string, a stream
  * and a JSON document count as one element.
  */
-import { ByteReader, type ByteWriter } from '../store/byte-writer.ts'
+import { ByteReader } from '../store/byte-writer.ts'
 import { TYPE_HASH, TYPE_JSON, TYPE_LIST, TYPE_SORTED_SET, TYPE_STREAM, TYPE_STRING } from '../store/entry.ts'
 import { HASH_FORM } from '../store/hashes/hash.ts'
+
+/** The entry is bytes[start, length). By default it starts at 0, as in a ByteWriter of its own. */
+export interface EncodedEntry {
+  readonly bytes: Buffer
+  readonly start?: number
+  readonly length: number
+}
 
 export class EntryElements {
   readonly type: number
@@ -21,8 +28,8 @@ export class EntryElements {
   valueStop = 0
   readonly #input: ByteReader
 
-  constructor(entry: ByteWriter) {
-    const input = new ByteReader(entry.bytes, 0, entry.length)
+  constructor(entry: EncodedEntry) {
+    const input = new ByteReader(entry.bytes, entry.start ?? 0, entry.length)
     const type = input.u8()
     input.f64()
     const isWhole = type === TYPE_STREAM || type === TYPE_JSON

@@ -237,8 +237,7 @@ class RecordBuffer {
   }
 
   addEntry(database: number, space: Keyspace, ref: number): void {
-    const entryBytes = space.entries.bytesOf(ref)
-    if (entryBytes >= SCAN_BYTES) return this.#addLargeEntry(database, space, ref, entryBytes)
+    if (space.entries.bytesOf(ref) >= SCAN_BYTES) return this.#addLargeEntry(database, space, ref)
     let run = this.#openRuns.get(database)
     if (run === undefined) this.#openRuns.set(database, (run = new ByteWriter()))
     const before = run.length
@@ -253,9 +252,8 @@ class RecordBuffer {
   }
 
   /** Growing a run and then copying it would take four times the memory of the record, which a small node does not have. */
-  #addLargeEntry(database: number, space: Keyspace, ref: number, entryBytes: number): void {
+  #addLargeEntry(database: number, space: Keyspace, ref: number): void {
     const writer = new ByteWriter()
-    writer.reserve(entryBytes)
     writer.u8(OPCODE.database)
     writeLength(writer, database)
     writeRecord(space, ref, writer)

@@ -2,7 +2,7 @@
  * Write value [Rule]: turns an entry into the oldest RDB type that holds all of it, without compression. Redis 5 to 8 and Valkey
  * read these types. They have no common type for fields with an expiry, so that one depends on who is to read it.
  */
-import { ByteWriter } from '../store/byte-writer.ts'
+import type { ByteWriter } from '../store/byte-writer.ts'
 import {
   TYPE_HASH,
   TYPE_JSON,
@@ -15,7 +15,7 @@ import {
 import { writeEntry } from '../store/entry-codec.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import { streamOf } from '../store/streams/stream.ts'
-import { EntryElements } from './entry-elements.ts'
+import { type EncodedEntry, EntryElements } from './entry-elements.ts'
 import { OLDEST_VERSION, writeFooter, writeLength, writeString, writeTime } from './rdb-bytes.ts'
 import { writeStream } from './rdb-streams.ts'
 import { JSON_MODULE_ID, MODULE_ITEM, RDB, VERSION_OF_TYPE } from './rdb-types.ts'
@@ -29,7 +29,9 @@ const TYPES: Readonly<Record<number, number>> = {
   [TYPE_JSON]: RDB.module,
 }
 
-const entry = new ByteWriter()
+/** An RDB value is longer than its entry by at most a header, and two bytes for each element of 16 KiB or more. */
+const HEADER_GROWTH_BYTES = 64
+const GROWTH_SHARE = 2 / 16_384
 
 /** The reply to DUMP. `out` must be empty. */
 export function writePayload(space: Keyspace, ref: number, out: ByteWriter): void {
@@ -37,18 +39,23 @@ export function writePayload(space: Keyspace, ref: number, out: ByteWriter): voi
   writeFooter(out, VERSION_OF_TYPE[out.bytes[0]!] ?? OLDEST_VERSION)
 }
 
-/** Appends the RDB type of an entry, and then its value. */
+/** Appends the RDB type of an entry, and then its value. A small node has no room for a second copy, so it is converted in place. */
 export function writeTypeAndValue(space: Keyspace, ref: number, out: ByteWriter): void {
-  if (space.entries.typeOf(ref) === TYPE_STREAM) writeStream(streamOf(space, ref), out)
-  else {
-    writeEntry(space, ref, entry)
-    writeValue(entry, out, false)
-    entry.clear()
-  }
+  const entryBytes = space.entries.bytesOf(ref)
+  // The gap keeps the output from overtaking the input.
+  const gapBytes = HEADER_GROWTH_BYTES + Math.ceil(entryBytes * GROWTH_SHARE)
+  out.reserve(gapBytes + entryBytes)
+  if (space.entries.typeOf(ref) === TYPE_STREAM) return writeStream(streamOf(space, ref), out)
+  const start = out.length
+  out.length += gapBytes
+  writeEntry(space, ref, out)
+  const entry = { bytes: out.bytes, start: start + gapBytes, length: out.length }
+  out.length = start
+  writeValue(entry, out, false)
 }
 
 /** Writes the type and the value of an entry that is no stream. */
-export function writeValue(from: ByteWriter, out: ByteWriter, isForValkey: boolean): void {
+export function writeValue(from: EncodedEntry, out: ByteWriter, isForValkey: boolean): void {
   const elements = new EntryElements(from)
   const firstMs = elements.isExpiring ? firstExpiryOf(new EntryElements(from)) : 0
   const expiringType = isForValkey ? RDB.valkeyExpiringHash : RDB.expiringHash

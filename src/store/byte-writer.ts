@@ -101,6 +101,14 @@ export class ByteWriter {
     this.length = 0
     if (this.bytes !== this.#own) this.#use(this.#own)
   }
+  /** Clears the writer, and passes its buffer to the caller. Only for a large buffer, which has come from the pool. */
+  detach(): Buffer {
+    const { bytes } = this
+    this.length = 0
+    this.bytes = this.#own
+    this.view = viewOf(this.#own)
+    return bytes
+  }
   copy(): Buffer {
     return Buffer.from(this.bytes.subarray(0, this.length))
   }

@@ -256,3 +256,26 @@ test('neither RESTORE, a script nor a JSON command stores a value that is too lo
     [],
   )
 })
+
+test('DUMP of a large collection needs one buffer, also if each element grows in the RDB format', () => {
+  const stage = new NodeStage()
+  for (let i = 0; i < 150; i++) {
+    const word = String(i).padEnd(16_384, '.')
+    stage.say('RPUSH', 'list', word, word)
+    stage.say('HSETEX', 'hash', 'PX', String(1000 + i * 2 ** 33), 'FIELDS', '1', word, word)
+  }
+  for (const key of ['list', 'hash']) {
+    let payload = ''
+    emptyLargePool()
+    const buffers = buffersMade(() => (payload = dumpOf(stage, key)))
+    assert.equal(buffers.filter((bytes) => bytes > MB).length, 1)
+    assert.equal(stage.say('RESTORE', 'copy', '0', payload, 'REPLACE'), '+OK\r\n')
+    const valuesOf = (name: string) =>
+      stage
+        .sayList(key === 'list' ? ['LRANGE', name, '0', '-1'] : ['HVALS', name])
+        .split('\r\n')
+        .sort()
+        .join()
+    assert.ok(valuesOf('copy') === valuesOf(key))
+  }
+})

@@ -91,3 +91,12 @@ test('RESTORE takes the dump of the longest string, but SET takes no longer stri
   assert.equal(String(await forwarded.call('RESTORE', 'copy', 0, payload)), 'OK')
   assert.match(String(await direct.pipeline([['SET', 'copy', payload]])), /proto-max-bulk-len/)
 })
+
+test('two lists that nearly fill the nodes', OPTIONS, (t) => {
+  const fill = async (client: Client): Promise<void> => {
+    const element = 'v'.repeat(MB)
+    await repeatUntilFull(client, ['RPUSH', 'a', element])
+    for (let i = 0; i < 50; i++) await sendAll(client, [['RPUSH', 'b', element]])
+  }
+  return assertRoundTrip(t, fill, ['LLEN a', 'LLEN b'])
+})

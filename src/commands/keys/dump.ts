@@ -41,6 +41,8 @@ const NO_REPLICATION =
   'ERR a mesh does not take part in the replication of Redis: use hypercache import redis://HOST:PORT to follow a server, and hypercache export FILE or redis-cli --rdb FILE to leave'
 const NO_CONNECTIONS = 'ERR this command needs a connection of its own, over RESP'
 const FIRST_OPTION_OF_MIGRATE = 6
+/** A longer dump becomes the reply without a second buffer. */
+const COPIED_BYTES_MAX = 2 ** 20
 
 const scratch = new ByteWriter()
 /** The options of the running RESTORE; -1: not given. */
@@ -52,7 +54,9 @@ function dump(call: Call): void {
   scratch.clear()
   try {
     writePayload(call.space, ref, scratch)
-    call.reply.bulk(scratch.bytes, 0, scratch.length)
+    const { length } = scratch
+    if (length <= COPIED_BYTES_MAX) call.reply.bulk(scratch.bytes, 0, length)
+    else call.reply.adoptBulk(scratch.detach(), length)
   } finally {
     // The limit of replies stops a command by throwing, and the long payload must not stay in memory.
     scratch.clear()
