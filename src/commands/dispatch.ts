@@ -174,7 +174,8 @@ export class Dispatch {
   /** True: CLIENT PAUSE holds this request of a peer, which has no row, and `resume` gets it when the pause has ended. */
   holds(session: Session, args: Args, isWrite: boolean, resume: Resume): boolean {
     const node = this.#node
-    const { nowMs } = this.#executor.call
+    if (node.pausedUntilMs === 0) return false
+    const nowMs = node.ports.monotonicUs() / 1000
     if (node.pausedUntilMs <= nowMs || nowMs < node.pausesPeersFromMs) return false
     if (node.pausesWritesOnly && !isWrite && !this.#mayReplicateAny(session.transaction)) return false
     node.clients.hold(session, args, resume)
@@ -505,13 +506,14 @@ export class Dispatch {
 
   #isHeldByPause(session: Session, row: CommandRow, args: Args): boolean {
     const node = this.#node
-    if (node.pausedUntilMs <= this.#executor.call.nowMs) {
+    const nowMs = node.ports.monotonicUs() / 1000
+    if (node.pausedUntilMs <= nowMs) {
       this.endPause()
       return false
     }
     if (row.name === 'client' || row.fullName.startsWith('client|') || row.name === 'quit') return false
     if (row.fullName === 'mesh|scope') return false
-    if (session.isProxied && this.#executor.call.nowMs < node.pausesPeersFromMs) return false
+    if (session.isProxied && nowMs < node.pausesPeersFromMs) return false
     // A forwarded transaction is held as a whole (`holds`).
     if (!node.pausesWritesOnly) return !session.isProxied || row.name !== 'multi'
     return row.name === 'exec' ? this.#mayReplicateAny(session.transaction) : this.#mayReplicate(row, args)

@@ -203,13 +203,14 @@ export class Node {
   onCycle(): void {
     const { state, space } = this
     const { pressure } = state
-    pressure.onCycle(state.ports.monotonicUs() / 1000)
+    const monotonicMs = state.ports.monotonicUs() / 1000
+    pressure.onCycle(monotonicMs)
     const nowMs = state.ports.wallMs()
     this.executor.beginTurn(nowMs)
     this.eviction.refresh(nowMs)
     if (space.isExpirySuspended) this.lookAtImport(nowMs)
     // As in Redis, the data stays as it is during CLIENT PAUSE.
-    if (state.isActiveExpireOn && state.pausedUntilMs <= nowMs) {
+    if (state.isActiveExpireOn && state.pausedUntilMs <= monotonicMs) {
       const startUs = state.ports.monotonicUs()
       const share = EXPIRE_SHARE + EXPIRE_SHARE_STEP * (state.config.number('active-expire-effort') - 1)
       const budgetUs = pressure.of(this.cycleMs * 1000 * share)
@@ -221,9 +222,9 @@ export class Node {
     state.statistics.notePeak(space.usedBytes())
     state.history.onCycle(nowMs)
     if (state.hotKeys.isOn) state.hotKeys.onCycle(nowMs, state.statistics.opsPerSecond)
-    if (state.pausedUntilMs !== 0 && state.pausedUntilMs <= nowMs) this.dispatch.endPause()
+    if (state.pausedUntilMs !== 0 && state.pausedUntilMs <= monotonicMs) this.dispatch.endPause()
     else if (state.pausedUntilMs === 0 && state.clients.heldCount !== 0) this.dispatch.endPause()
-    state.waiters.onTick(nowMs)
+    state.waiters.onTick(monotonicMs)
     if (state.waiters.readyCount !== 0) this.dispatch.serveWaiters()
     if (state.tracking.isOn) state.tracking.flush()
     this.#evictClients()

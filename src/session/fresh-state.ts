@@ -82,7 +82,7 @@ export function freshState(
     clients,
     users: new Users(config, commands, (path) => ports.readFile(path)),
     handoff: new ClientHandoff(clients, () => state.mesh, ports),
-    waiters: new Waiters(space),
+    waiters: new Waiters(space, ports),
     watches: new Watches(space),
     tracking: new Tracking(space, clients, channels),
     monitors: new Monitors((line) => state.relay?.show(line)),

@@ -195,10 +195,10 @@ export interface NodeState {
   configFile: string
   /** Event classes of notify-keyspace-events; 0: off. */
   notifyFlags: number
-  /** Until this wall clock time (ms), commands of other sessions wait (CLIENT PAUSE). */
+  /** Until this monotonic time (ms), commands of other sessions wait (CLIENT PAUSE). */
   pausedUntilMs: number
   pausesWritesOnly: boolean
-  /** Before this wall clock time (ms), the pause lets forwarded requests pass. */
+  /** Before this monotonic time (ms), the pause lets forwarded requests pass. */
   pausesPeersFromMs: number
   isActiveExpireOn: boolean
   isShuttingDown: boolean

@@ -34,7 +34,7 @@ export interface TakenOut<Row> {
   readonly session: Session
   readonly row: Row
   readonly args: Args
-  /** Wall clock time in ms; Infinity: no timeout. */
+  /** Monotonic time in ms; Infinity: no timeout. */
   readonly deadlineMs: number
 }
 
@@ -69,6 +69,7 @@ export class Waiters<Row = unknown> {
   /** Keys that are ready but not served yet. */
   readyCount = 0
   readonly #space: Keyspace
+  readonly #clock: { monotonicUs(): number }
   readonly #bySession = new Map<Session, Waiter<Row>>()
   readonly #byHash = new Map<number, WaitedKey<Row>>()
   readonly #countOfType = new Uint32Array(16)
@@ -78,11 +79,12 @@ export class Waiters<Row = unknown> {
   #isServing = false
   #nextDeadlineMs = Number.POSITIVE_INFINITY
 
-  constructor(space: Keyspace) {
+  constructor(space: Keyspace, clock: { monotonicUs(): number }) {
+    this.#clock = clock
     this.#space = space
   }
 
-  /** No waiter times out before this (wall clock, ms); Infinity: none has a timeout. */
+  /** No waiter times out before this (monotonic clock, ms); Infinity: none has a timeout. */
   get nextDeadlineMs(): number {
     return this.#nextDeadlineMs
   }
@@ -101,7 +103,7 @@ export class Waiters<Row = unknown> {
     options = PLAIN_WAIT,
   ): void {
     if (this.#bySession.has(session)) return
-    const deadlineMs = timeoutMs > 0 ? this.#space.nowMs + timeoutMs : Number.POSITIVE_INFINITY
+    const deadlineMs = timeoutMs > 0 ? this.#clock.monotonicUs() / 1000 + timeoutMs : Number.POSITIVE_INFINITY
     const own = keepArgs(options.rewritten ?? args)
     const waiter = { session, row, args: own, first, last, type, options, onTimeout, deadlineMs, database }
     this.#bySession.set(session, waiter)
@@ -194,11 +196,11 @@ export class Waiters<Row = unknown> {
     return key === null || args.equals(i, key.bytes, 0, key.bytes.length)
   }
 
-  onTick(nowMs: number): void {
-    if (nowMs < this.#nextDeadlineMs) return
+  onTick(monotonicMs: number): void {
+    if (monotonicMs < this.#nextDeadlineMs) return
     let next = Number.POSITIVE_INFINITY
     for (const waiter of this.#bySession.values()) {
-      if (waiter.deadlineMs <= nowMs) this.#dismiss(waiter, null)
+      if (waiter.deadlineMs <= monotonicMs) this.#dismiss(waiter, null)
       else if (waiter.deadlineMs < next) next = waiter.deadlineMs
     }
     this.#nextDeadlineMs = next

@@ -17,7 +17,7 @@ import { Keyspace } from '../../src/store/keyspace.ts'
 
 export class ListRows {
   readonly space = new Keyspace(hashSecret(() => 12345))
-  readonly waiters = new Waiters<Command>(this.space)
+  readonly waiters = new Waiters<Command>(this.space, { monotonicUs: () => this.space.nowMs * 1000 })
   events: string[] = []
   effects: string[] = []
   mayBlock = true

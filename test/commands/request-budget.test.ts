@@ -91,7 +91,8 @@ test('no command exceeds the limits with huge offsets and counts or repeated arg
       pair.replicate()
       changesOfTarget = space.changes
       const reply = attack(pair, requests, target.name)
-      pair.primary.node.state.waiters.onTick((pair.primary.wallMs += 1))
+      pair.primary.wallMs += 1
+      pair.primary.node.state.waiters.onTick((pair.primary.monotonicUs += 1000) / 1000)
       return reply
     }
     for (const row of rows.filter((one) => attacks.isAttackedWith(one, target))) {

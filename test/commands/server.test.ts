@@ -192,6 +192,7 @@ test('while writes are paused, an expired key is hidden and stays', () => {
   stage.node.onCycle()
   assert.deepEqual([stage.say('GET', 'k'), stage.say('DBSIZE')], ['$-1\r\n', ':1\r\n'])
   stage.wallMs += 1000
+  stage.monotonicUs += 1000 * 1000
   stage.node.onCycle()
   assert.equal(stage.say('DBSIZE'), ':0\r\n')
 })

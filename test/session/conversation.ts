@@ -207,7 +207,7 @@ export class World {
     const channels = new Channels()
     const clients = new Clients()
     const read = (name: string): unknown => settings[name]
-    const ports = { monotonicUs: () => 0, wallMs: () => this.nowMs, random32: () => 7 }
+    const ports = { monotonicUs: () => this.nowMs * 1000, wallMs: () => this.nowMs, random32: () => 7 }
     const config = { number: read, text: read, is: read } as Config
     const node = {
       config,
@@ -220,7 +220,7 @@ export class World {
       channels,
       clients,
       handoff: new ClientHandoff(clients, () => this.node.mesh, ports),
-      waiters: new Waiters(space),
+      waiters: new Waiters(space, ports),
       watches: new Watches(space),
       monitors: new Monitors(),
       tracking: new Tracking(space, clients, channels),

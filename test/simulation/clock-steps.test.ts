@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { membersOf, overviewOf } from '../../src/mesh/management/overview.ts'
+import { connect } from './client-scene.ts'
 import { DataMesh } from './data-mesh.ts'
 import { isPrimary, ownerCountAt, runUntil, runUntilCalm, send } from './data-scenes.ts'
 
@@ -251,3 +252,23 @@ test('a skewed clock shows in the log, the health status and the metric, and no 
     assert.equal(overview().state, 'ok')
   }
 })
+
+for (const [name, first, request, reply] of [
+  ['CLIENT PAUSE', 'CLIENT PAUSE 2000 WRITE', 'SET k v', /OK/],
+  ['the timeout of BLPOP', 'PING', 'BLPOP k 2', /nil/],
+] as const) {
+  test(`a clock step neither extends nor shortens ${name}`, () => {
+    const mesh = meshOf()
+    for (const offsetMs of [-YEAR_MS, 0]) {
+      const clients = mesh.up.map((node) => connect(mesh, node))
+      clients[0]!.call(first)
+      for (const client of clients) client.send(request)
+      mesh.world.runFor(200)
+      setClocks(mesh, NODES, offsetMs)
+      mesh.world.runFor(1300)
+      for (const { replies } of clients) assert.deepEqual(replies, [])
+      mesh.world.runFor(1500)
+      for (const { replies } of clients) assert.match(replies.join(), reply)
+    }
+  })
+}

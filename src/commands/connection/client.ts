@@ -144,12 +144,13 @@ function pause(call: Call): void {
     reply.error('ERR timeout is negative')
     return
   }
-  const isPaused = node.pausedUntilMs > call.nowMs
-  const untilMs = timeoutMs === 0 || timeoutMs + call.nowMs >= LAST_MS ? 0 : timeoutMs + call.nowMs
+  const monotonicMs = node.ports.monotonicUs() / 1000
+  const isPaused = node.pausedUntilMs > monotonicMs
+  const untilMs = timeoutMs === 0 || timeoutMs + call.nowMs >= LAST_MS ? 0 : timeoutMs + monotonicMs
   if (untilMs !== 0 || isPaused) {
     node.pausesWritesOnly = isWritesOnly && (!isPaused || node.pausesWritesOnly)
     node.pausedUntilMs = isPaused ? Math.max(node.pausedUntilMs, untilMs) : untilMs
-    if (!isPaused) node.pausesPeersFromMs = isAtAllNodes(call) ? call.nowMs + UNDER_WAY_MS : 0
+    if (!isPaused) node.pausesPeersFromMs = isAtAllNodes(call) ? monotonicMs + UNDER_WAY_MS : 0
   }
   const start = reply.mark()
   reply.ok()

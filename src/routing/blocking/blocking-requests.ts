@@ -95,7 +95,7 @@ export class BlockingRequests {
     const { clock, run } = this.#parts
     if (!session.isProxied) {
       this.#keys.read(row, args)
-      const leftMs = Math.max(0, deadlineMs - clock.wallMs())
+      const leftMs = Math.max(0, deadlineMs - clock.monotonicMs())
       return this.remote.begin(session, row, args, this.#keys.slots, leftMs)
     }
     session.connection.unblock()

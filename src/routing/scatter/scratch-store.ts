@@ -67,7 +67,7 @@ export class ScratchStore {
     const own: NodeState = {
       ...node,
       space: this.#space,
-      waiters: new Waiters(this.#space),
+      waiters: new Waiters(this.#space, node.ports),
       watches: new Watches(this.#space),
       notifyFlags: EVERY_EVENT,
       router: null,
