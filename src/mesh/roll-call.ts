@@ -27,7 +27,6 @@
 import type { MeshState } from '../../gossip/index.ts'
 import { type EndedLife, type Holder, type Roll, readRoll } from '../disk/roll.ts'
 import { listed } from '../log/operator-log.ts'
-import { nothing } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshParts } from './parts.ts'
 
@@ -110,6 +109,8 @@ export class RollCall {
   readonly #replies = new Map<string, Reply>()
   readonly #pending = new Set<string>()
   #attendance: Attendance | undefined
+  /** The missing nodes according to a peer. A node with an empty disk has no roll from which it could tell. */
+  #reported: { readonly names: string; readonly atMs: number } | undefined
   #beganMs = 0
   #completeSinceMs = Number.POSITIVE_INFINITY
 
@@ -117,9 +118,11 @@ export class RollCall {
   constructor(parts: MeshParts, ports: RollCallPorts) {
     this.#parts = parts
     this.#ports = ports
-    parts.handlers.bind('roll-call', (from, { correlation }) =>
-      from.answer(correlation, [this.#stage], Buffer.from(JSON.stringify(ports.roll()))),
-    )
+    parts.handlers.bind('roll-call', (from, { bytes, correlation, end, start }) => {
+      if (end > start)
+        this.#reported = { names: bytes.toString('utf8', start, end), atMs: parts.clock.monotonicMs() }
+      from.answer(correlation, [this.#stage], Buffer.from(JSON.stringify(ports.roll())))
+    })
   }
 
   get #stage(): Stage {
@@ -143,11 +146,19 @@ export class RollCall {
 
   /** The error for requests with keys; undefined: they wait. */
   get refusal(): string | undefined {
+    const names = this.#missingNames
+    if (names === '') return undefined
+    return `LOADING the mesh waits for the data of ${names.replace(/[^ -~]/g, '?')}: run hypercache status`
+  }
+
+  /** Empty while requests should wait instead of being refused. */
+  get #missingNames(): string {
+    const { clock } = this.#parts
+    if (this.#reported !== undefined && this.#stage === 'seeking')
+      return clock.monotonicMs() - this.#reported.atMs < REPLY_MS ? this.#reported.names : ''
     const { awaited } = this
-    if (awaited.length === 0 || this.#parts.clock.monotonicMs() - this.#beganMs < REFUSE_AFTER_MS)
-      return undefined
-    const names = listed(awaited.map(({ name }) => name).sort()).replace(/[^ -~]/g, '?')
-    return `LOADING the mesh waits for the data of ${names}: run hypercache status`
+    if (awaited.length === 0 || clock.monotonicMs() - this.#beganMs < REFUSE_AFTER_MS) return ''
+    return listed(awaited.map(({ name }) => name).sort())
   }
 
   begin(): void {
@@ -177,7 +188,8 @@ export class RollCall {
     const { clock, pool } = this.#parts
     if (this.#pending.has(peerId)) return
     this.#pending.add(peerId)
-    pool.request(peerId, verbs.rollCall, [], nothing, REPLY_MS, (outcome) => {
+    const body = Buffer.from(this.#missingNames).subarray(0, verbs.rollCall.bodyBytesMax)
+    pool.request(peerId, verbs.rollCall, [], body, REPLY_MS, (outcome) => {
       this.#pending.delete(peerId)
       this.#replies.delete(peerId)
       if (outcome.kind !== 'answer' || !this.isCalling) return

@@ -619,12 +619,15 @@ export const verbs = {
     answer: { fields: [isFlag], bodyBytesMax },
   },
   snapshotClose: { ...notice, number: 115, name: 'snapshot-close', isForEdgeKeys: true, fields: [isU32] },
-  /** mesh/roll-call.ts. Reply: whether the receiver knows a mesh, and its roll as JSON. */
+  /**
+   * mesh/roll-call.ts. Body: the names of the missing nodes, once the sender refuses requests because of them.
+   * Reply: whether the receiver knows a mesh, and its roll as JSON.
+   */
   rollCall: {
     number: 103,
     name: 'roll-call',
     fields: [],
-    bodyBytesMax: 0,
+    bodyBytesMax: 1024,
     answer: { fields: [isOneOf('member', 'seeking', 'calling')], bodyBytesMax },
   },
   /**

@@ -174,6 +174,22 @@ test('during the roll call, a client with a password learns at once which machin
   assert.ok(scene.mesh.world.nowMs - startMs < 1000)
 })
 
+test('during the roll call, a node with an empty disk also names the missing machine at once', () => {
+  const scene = new DiskScene({ directives: { requirepass: 'secret' } })
+  scene.call('AUTH secret', 'SET a 1')
+  scene.losePower()
+  scene.mesh.disks[0]!.image = new Map()
+  scene.start([0, 1])
+  scene.runFor(10_000)
+  const startMs = scene.mesh.world.nowMs
+  assert.match(scene.at(0).call('AUTH secret'), /^-LOADING the mesh waits for the data of n2:/)
+  assert.match(scene.at(0).call('AUTH wrong'), /^-LOADING the mesh waits for nodes that hold its data/)
+  assert.ok(scene.mesh.world.nowMs - startMs < 1000)
+  scene.start([2])
+  runUntilCalm(scene.mesh)
+  assert.deepEqual(['AUTH secret', 'GET a'].map(scene.at(0).call), ['+OK', '"1"'])
+})
+
 test('with two empty disks of three the mesh waits for the operator', () => {
   const scene = new DiskScene()
   scene.call('SET a 1', 'WAIT 2 0')
