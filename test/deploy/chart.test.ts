@@ -158,10 +158,13 @@ test(
   'an upgrade keeps the generated secrets, and a tool that cannot read them cannot replace them',
   NEEDS_HELM,
   async (context) => {
-    const [release, { Secret: second }] = await Promise.all([rendered({}), rendered({})])
-    const first = release.Secret
-    assert.equal(new Set([first, second].flatMap(({ data }) => Object.values(data))).size, 10)
-    assert.equal(first.immutable, true)
+    const [release, second] = await Promise.all([rendered({}), rendered({})])
+    const secretsOf = (objects: typeof release) =>
+      Object.values(objects).filter(({ kind }) => kind === 'Secret')
+    const generated = [release, second].flatMap(secretsOf)
+    assert.equal(new Set(generated.flatMap(({ data }) => Object.values(data))).size, 10)
+    assert.ok(generated.every(({ immutable }) => immutable))
+    let installed = secretsOf(release)
     // As much of an API server as Helm asks for.
     const objects = Object.values(release)
     const resources = objects.map(({ kind }) => ({ kind, name: `${kind.toLowerCase()}s`, namespaced: true }))
@@ -179,7 +182,8 @@ test(
     }
     const api = createServer(({ url }, response) => {
       const path = url!.split('?')[0]!
-      const reply = path.endsWith(`/prod/secrets/${NAME}`) ? first : replies[path.split('/').at(-1)!]
+      const secret = installed.find(({ metadata }) => path.endsWith(`/prod/secrets/${metadata.name}`))
+      const reply = secret ?? replies[path.split('/').at(-1)!]
       response.writeHead(reply ? 200 : 404, { 'content-type': 'application/json' }).end(JSON.stringify(reply))
     }).listen(0, '127.0.0.1')
     context.after(() => api.close())
@@ -191,7 +195,14 @@ test(
       '--disable-openapi-validation',
       '--kubeconfig=/dev/null',
     ]
-    assert.deepEqual((await rendered({}, ...flags, server)).Secret, first)
+    assert.deepEqual(secretsOf(await rendered({}, ...flags, server)), installed)
+
+    // The chart of 0.1.0 made one immutable secret with these keys.
+    const keys = ['mesh-secret', 'requirepass', 'http-token', 'http-read-token']
+    installed = [{ ...release.Secret, data: Object.fromEntries(keys.map((key) => [key, btoa(key)])) }]
+    const upgraded = await rendered({}, ...flags, server)
+    assert.deepEqual(upgraded.Secret, installed[0])
+    assert.deepEqual(Object.keys(upgraded['Secret-metrics'].data), ['http-metrics-token'])
   },
 )
 

@@ -49,9 +49,9 @@ export class Cluster {
     const isSame = isDeepStrictEqual(template, this.release.StatefulSet?.spec.template)
     this.release = release
     this.#values = values
-    if (release.Secret !== undefined)
-      this.secrets[NAME] ??= Object.fromEntries(
-        Object.entries<string>(release.Secret.data).map(([key, value]) => [key, atob(value)]),
+    for (const { data, metadata } of Object.values(release).filter(({ kind }) => kind === 'Secret'))
+      this.secrets[metadata.name] ??= Object.fromEntries(
+        Object.entries<string>(data).map(([key, value]) => [key, atob(value)]),
       )
     await this.delete([...this.pods.keys()].filter((ordinal) => ordinal >= replicas))
     const outdated = isSame ? [] : [...this.pods.keys()].sort((a, b) => b - a)

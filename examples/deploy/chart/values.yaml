@@ -12,7 +12,7 @@ image:
 imagePullSecrets: []
 
 # A secret with the keys mesh-secret, requirepass, http-token, http-read-token and http-metrics-token.
-# Empty: the first installation makes one.
+# Empty: the chart generates them, with the last one in a separate secret whose name ends in -metrics.
 # Set it if a tool such as Argo CD runs "helm template", which cannot read the secret that it has made before.
 existingSecret: ""
 

@@ -11,6 +11,10 @@
 {{ .Values.existingSecret | default (include "hypercache.name" .) }}
 {{- end }}
 
+{{- define "hypercache.metricsSecretName" -}}
+{{ .Values.existingSecret | default (printf "%s-metrics" (include "hypercache.name" .)) }}
+{{- end }}
+
 {{- define "hypercache.labels" -}}
 app.kubernetes.io/name: {{ .Chart.Name }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}

@@ -17,7 +17,7 @@ spec:
       path: /metrics
       interval: {{ .Values.serviceMonitor.interval }}
       authorization:
-        credentials: { name: {{ include "hypercache.secretName" . | quote }}, key: http-metrics-token }
+        credentials: { name: {{ include "hypercache.metricsSecretName" . | quote }}, key: http-metrics-token }
       relabelings:
         # The alert rules need one job for each mesh, whose name begins with "hypercache".
         - { action: replace, targetLabel: job, replacement: hypercache/{{ .Release.Namespace }}/{{ $name }} }

@@ -60,7 +60,7 @@ spec:
             # The mode 0440.
             defaultMode: 288
             sources:
-              {{- range list (include "hypercache.secretName" .) .Values.tls.existingSecret | compact | uniq }}
+              {{- range list (include "hypercache.secretName" .) (include "hypercache.metricsSecretName" .) .Values.tls.existingSecret | compact | uniq }}
               - secret: { name: {{ quote . }} }
               {{- end }}
       containers:
