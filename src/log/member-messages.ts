@@ -230,7 +230,7 @@ export class MemberMessages {
   #reportAway(all: readonly Entry[], view: MemberView): void {
     const { lostShare } = view
     const servers = view.serversFor(all.map(({ id }) => id))
-    const consequence = lostShare > 0 ? sentences.lostQuorum(view) : sentences.servedBy(servers, all.length)
+    const consequence = lostShare > 0 ? sentences.lostQuorum(view) : sentences.failingOverTo(servers)
     const sentence = sentences.away(namesOf(all), consequence)
     this.#report('warning', 'away', sentence, all, { servers, lostShare })
     if (lostShare > 0) this.#noteQuorum(lostShare, Math.min(...all.map(({ nextMs }) => nextMs)))

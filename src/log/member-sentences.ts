@@ -98,9 +98,9 @@ export function away(names: Names, consequence: string): string {
   return consequence === '' ? sentence : `${sentence}: ${consequence}`
 }
 
-export function servedBy(servers: Names, absentCount: number): string {
-  if (servers.length === 0) return ''
-  return `${subject(servers, 'serves', 'serve')} ${absentCount === 1 ? 'its' : 'their'} keys`
+/** The new primaries serve only after a recovery, which may stall. mesh/readiness.ts reports that. */
+export function failingOverTo(primaries: Names): string {
+  return primaries.length === 0 ? '' : `failing over to ${listed(primaries)}`
 }
 
 export function lostQuorum(view: MemberView): string {

@@ -93,7 +93,7 @@ test('a node that fails, is removed and comes back gets three lines', () => {
   world.set('away', 'node-3')
   world.servers = ['node-1', 'node-2']
   world.pass(12_000)
-  assert.deepEqual(world.heard(), ['warning: node-3 does not answer: node-1 and node-2 serve its keys'])
+  assert.deepEqual(world.heard(), ['warning: node-3 does not answer: failing over to node-1 and node-2'])
   world.remove('node-3', 'node-1')
   world.pass(18_000)
   assert.deepEqual(world.heard(), [

@@ -63,7 +63,7 @@ const SITUATIONS: Readonly<Record<string, string>> = {
   'replica-replaced': mismatch('replica-replaced', 'node-2'),
   'primary-outvoted': mismatch('primary-outvoted', 'node-1'),
   'no-majority': mismatch('no-majority', 'node-1', 'node-2'),
-  away: sentences.away(['node-3'], sentences.servedBy(others, 1)),
+  away: sentences.away(['node-3'], sentences.failingOverTo(others)),
   'no-quorum': sentences.away(['node-2', 'node-3'], noQuorum),
   'smaller-side': sentences.away(others, noQuorum),
   'two-of-five': sentences.away(['node-4', 'node-5'], sentences.lostQuorum(lost(5, 2, 0.3))),

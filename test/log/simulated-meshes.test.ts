@@ -83,7 +83,7 @@ test('a killed, cut-off or frozen node and a lost majority take at most three li
   world.heal()
   night.calm()
   const cutOff = [
-    'n0 does not answer: n1 serves its keys',
+    'n0 does not answer: failing over to n1',
     'n0 was removed from the mesh after _ s without an answer, as n1 decided: 2 nodes go on',
     'n0 is back after _ s',
   ]
@@ -101,7 +101,7 @@ test('a killed, cut-off or frozen node and a lost majority take at most three li
   night.pass(5000)
   world.resume(addresses[1]!)
   night.calm()
-  const frozen = ['n1 does not answer: n2 serves its keys', 'n1 is back after _ s']
+  const frozen = ['n1 does not answer: failing over to n2', 'n1 is back after _ s']
   const stoodStill = 'this node was paused for _ s: its process was stopped, or got no CPU time'
   assert.deepEqual(night.read(), { n0: frozen, n1: [stoodStill], n2: frozen })
 
