@@ -3,8 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { THIS_NODE } from '../../src/node/snapshots.ts'
 import type { DeepRun } from '../../src/replication/scrub/scrubber.ts'
 import { tableOf } from '../../src/store/collections/large-table.ts'
+import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import type { Keyspace } from '../../src/store/keyspace.ts'
 import { DELIVERY_COUNT } from '../../src/store/streams/consumer-group.ts'
 import { streamOf } from '../../src/store/streams/stream.ts'
@@ -346,4 +348,23 @@ test('a simulation fails on different values, and on an alarm that no test has c
   scene.mesh.corruptedKeys.clear()
   assert.match(String(scene.mesh.faults), /the copies of key have one version, but different values/)
   assert.throws(() => scene.scrub(), /key: replica-replaced/)
+})
+
+test('a scrub does not overflow a running export, and a key that it repairs stays in the export', () => {
+  const scene = new ScrubScene(ON_DEMAND)
+  scene.call('SET repaired original', ...Array.from({ length: 10 }, (_, index) => `SET long${index} ${LONG}`))
+  scene.corrupt(scene.replicasOf('repaired')[0]!, 'repaired')
+  const primary = scene.primaryOf('repaired')
+  const { snapshots } = primary.node
+  snapshots.limits.bytesMax = 3 * LONG.length
+  const id = snapshots.begin(new Uint8Array(SLOT_COUNT).fill(1), false, THIS_NODE) as number
+  assert.equal(scene.deepRepair(primary).counts['replica-replaced'], 1)
+  let exported = ''
+  for (let isLast = false; !isLast; ) {
+    const chunk = snapshots.read(id, THIS_NODE, exported.length)
+    if (typeof chunk === 'string') assert.fail(chunk)
+    exported += chunk.bytes.toString('latin1')
+    isLast = chunk.isLast
+  }
+  assert.ok(exported.includes('original'))
 })

@@ -23,12 +23,17 @@ export const REQUEST_COST_BYTES = 256 * 1024
 /** A replica ends its reply here, whatever was asked. */
 const REPLY_COST_BYTES_MAX = 16 * REQUEST_COST_BYTES
 
-/** The entry of a key, or 0. Unlike a lookup, it finds an entry that has expired by the local clock, and leaves it in place. */
+/**
+ * The entry of a key for reading, or 0. Unlike a lookup, it finds an entry that has expired by the local clock, and leaves it in
+ * place. It does not copy the entry for a running export, whose buffer a pass over all keys would overflow.
+ */
 export function findEntry(space: Keyspace, { database, key }: KeyName): number {
-  const { ignoresExpiry } = space
+  const { ignoresExpiry, snapshots } = space
+  space.snapshots = null
   space.ignoresExpiry = true
   const ref = space.peek(database, key, 0, key.length)
   space.ignoresExpiry = ignoresExpiry
+  space.snapshots = snapshots
   return ref
 }
 

@@ -125,7 +125,9 @@ export class ScrubRepair {
     const { clock, roles, space } = this.#context
     space.nowMs = clock.wallMs()
     if (roles.roles[name.slot] !== SERVING || roles.isLapsed(name.slot)) return 0
-    return findEntry(space, name)
+    const ref = findEntry(space, name)
+    if (ref !== 0) space.snapshots?.beforeChange(ref)
+    return ref
   }
 
   /** Runs `change` as one command for which no client waits. */
