@@ -61,8 +61,12 @@ export class MeshUsers implements UserPeers {
     if (owners.some(isAwaited) && clock.monotonicMs() < this.#majorityMs + STRAGGLERS_MS) return
     this.#heard.clear()
     users.isKnown = true
+    const entries = users.supersedeFutureFile(clock.wallMs())
     users.refresh()
-    clock.after(0, () => node.dispatch.releaseLogins())
+    clock.after(0, () => {
+      this.share(entries)
+      node.dispatch.releaseLogins()
+    })
   }
 
   /** The users of the former mesh must not reach the new one. */

@@ -16,6 +16,7 @@ import type { Config } from '../config/index.ts'
 import type { UserFacts } from '../config/weaknesses.ts'
 import { fromLatin1, splitWords } from '../config/words.ts'
 import { bytesOf, Catalog, type CatalogEntry } from '../scripting/catalog.ts'
+import { wallMsOf } from '../store/hybrid-logical-clock.ts'
 import { AclLog } from './acl-log.ts'
 import { type CommandNames, SPACE } from './selector.ts'
 import {
@@ -60,6 +61,7 @@ export class Users {
   readonly #own: ReadonlyMap<string, User>
   #all: ReadonlyMap<string, User> = new Map()
   #default!: User
+  #sharesFile = false
   /** The users that a start with the files of this node would give. */
   #savedText: string
   /** By name and text: the users of the catalog, and those whose rules came with a request. */
@@ -147,8 +149,21 @@ export class Users {
   /** Forgets what the mesh has said. `sharesFile`: the users in the files of this node are offered to the mesh. */
   restart(nowMs: number, sharesFile: boolean): void {
     this.catalog.clear(nowMs)
-    if (sharesFile && this.#own.size > 0) this.catalog.put(FILE, fileTextOf(this.#own.values()), nowMs)
+    this.#sharesFile = sharesFile && this.#own.size > 0
+    if (this.#sharesFile) this.catalog.put(FILE, fileTextOf(this.#own.values()), nowMs)
     this.refresh()
+  }
+
+  /**
+   * Files are ordered by the wall times at which their nodes started. A file from the future shows that some clock was wrong, and
+   * would win over every edit until that time. So a node that has just joined writes its file again. Returns the entries to share.
+   */
+  supersedeFutureFile(wallMs: number): readonly CatalogEntry[] {
+    const shared = this.catalog.changedSince(0).find(({ name }) => name === FILE)
+    if (!this.#sharesFile || shared === undefined) return []
+    const text = fileTextOf(this.#own.values())
+    if (shared.source === text || wallMsOf(shared.version) <= wallMs) return []
+    return [this.catalog.put(FILE, text, wallMs)]
   }
 
   /** ACL SETUSER. */

@@ -272,3 +272,19 @@ for (const [name, first, request, reply] of [
     }
   })
 }
+
+test('a restart brings in an edited ACL file after a node has started with a clock a year ahead', () => {
+  for (const restarted of [[1], NODES]) {
+    const directives = { ...DISK, user: 'app on >old +ping' }
+    const mesh = meshOf(directives)
+    setClocks(mesh, [2], YEAR_MS)
+    restart(mesh, [2])
+    setClocks(mesh, [2], 0)
+    directives.user = 'app on >new +ping'
+    restart(mesh, restarted)
+    for (const node of mesh.up) {
+      assert.match(connect(mesh, node).call('AUTH app old'), /^-WRONGPASS/)
+      assert.equal(connect(mesh, node).call('AUTH app new'), '+OK')
+    }
+  }
+})
