@@ -29,7 +29,7 @@ import {
 import { applyOperations, type Section } from './operations.ts'
 import { HEADER_BYTES, type RecordReader, RecordWriter } from './records.ts'
 import { cutLog, type Findings, scan } from './scan.ts'
-import { type CatalogCodec, catalogSection, databasesSection } from './sections.ts'
+import { type CatalogCodec, catalogSection, databasesSection, expiriesSection } from './sections.ts'
 import { Snapshot } from './snapshot.ts'
 import { WriteAheadLog } from './write-ahead-log.ts'
 
@@ -66,6 +66,8 @@ export class Disk implements NodeDisk {
     /** Writes that need room are refused unless this much is free beside the next snapshot. */
     marginBytes: 2 ** 26,
     backlogBytesMax: BACKLOG_BYTES_MAX,
+    /** The expired keys that one record may name. */
+    expiriesBytesMax: 2 ** 23,
     /** After this time without progress, a node with peers ends, so that they take over. */
     stalledMsMax: 30_000,
     /** The pause after a snapshot that has failed. */
@@ -106,6 +108,10 @@ export class Disk implements NodeDisk {
     const { limits, sections } = this
     this.log = new WriteAheadLog({ ...ports, space, pause, sections, limits, makeRoom })
     this.sections.push(databasesSection(space))
+    // On a full disk, expiries must not use up the room for deletions, nor make reads wait for a record that cannot be written.
+    this.sections.push(
+      expiriesSection(space, () => (this.isFull || this.log.isStuck ? 0 : limits.expiriesBytesMax)),
+    )
     this.addCatalog('scripts', scripting.cache.catalog)
     this.addCatalog('libraries', scripting.libraries.catalog)
     this.addCatalog('users', users.catalog, () => users.refresh())

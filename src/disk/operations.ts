@@ -36,6 +36,7 @@ const SECTION_NUMBERS = {
   directives: 6,
   terms: 7,
   tails: 8,
+  expiries: 9,
 } as const
 
 /** A part of the state of a node beside its keys. Its bytes state values, not changes: reading them twice does no harm. */

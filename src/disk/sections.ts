@@ -3,6 +3,7 @@
  */
 import { decodeEntries, encodeEntries } from '../replication/catalog-sync.ts'
 import { Catalog, type CatalogEntry } from '../scripting/catalog.ts'
+import { ByteWriter } from '../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../store/entry.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Keyspace } from '../store/keyspace.ts'
@@ -27,6 +28,51 @@ export function databasesSection({ databaseMap, hlc }: Keyspace): Section {
       hlc.observe(input.f64())
     },
     onLoaded: () => written.set(databaseMap),
+  }
+}
+
+/**
+ * The keys that have expired since the last record. Without it, a restart after the clock was set back would bring them back.
+ * An expiry applies only to the version that it names, so its position in the log does not matter, and it needs no sync of its own.
+ * Expiries beyond `bytesMax` are not logged: those keys still expire by their TTL after a restart.
+ *
+ *   { u8 database | f64 version | u32 term | u32 length | key }*
+ */
+export function expiriesSection(space: Keyspace, bytesMax: () => number): Section {
+  const { entries } = space
+  const pending = new ByteWriter()
+  const onExpired = (ref: number): void => {
+    const start = entries.keyStart(ref)
+    const length = entries.keyLength(ref)
+    if (pending.length + length >= bytesMax()) return
+    pending.u8(entries.databaseOf(ref))
+    pending.f64(entries.versionOf(ref))
+    pending.u32(entries.termOf(ref))
+    pending.sized(entries.keyBuffer(ref), start, start + length)
+  }
+  return {
+    name: 'expiries',
+    get hasChanged() {
+      return pending.length > 0
+    },
+    write(out, isWhole) {
+      if (isWhole) return
+      out.raw(pending.bytes, 0, pending.length)
+      pending.clear()
+    },
+    read(input) {
+      while (!input.isAtEnd) {
+        const [database, version, term] = [input.u8() % DATABASE_COUNT, input.f64(), input.u32()]
+        input.sized()
+        if (input.isBroken) return
+        const ref = space.peek(database, input.bytes, input.start, input.stop)
+        if (ref !== 0 && entries.versionOf(ref) === version && entries.termOf(ref) === term)
+          space.vanish(ref, 'expired')
+      }
+    },
+    onLoaded() {
+      space.onExpired = onExpired
+    },
   }
 }
 

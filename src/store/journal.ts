@@ -2,7 +2,7 @@
  * Journal [Data]: is told of each change of the keyspace that is no effect of this node's own commands, in the order of the
  * changes. A node with a disk writes them to its log (disk/write-ahead-log.ts). Bytes are used during the call only.
  *
- * An expiry is not told: the entry has its time, and ends again after a restart.
+ * Expiries need no order, and are logged separately (disk/sections.ts).
  */
 export interface Journal {
   /** An effect of another node, or a whole entry, was applied. */

@@ -58,6 +58,8 @@ export class Keyspace {
   observer: KeyspaceObserver | null = null
   /** Is told of a change that no effect describes: of one slot, or of whole databases. */
   onUnreplicated: ((slot?: number) => void) | null = null
+  /** Called before an expired entry is removed. Null without a disk. */
+  onExpired: ((ref: number) => void) | null = null
   /** Null without a disk. */
   journal: Journal | null = null
   /** The removed keys; null outside a mesh. */
@@ -293,8 +295,10 @@ export class Keyspace {
 
   /** Removes an entry without making a new version: it has expired, or its slot moved to other nodes. */
   vanish(ref: number, reason: RemoveReason): void {
-    if (reason === 'expired') this.stats.expired++
-    else if (reason === 'evicted') this.stats.evicted++
+    if (reason === 'expired') {
+      this.stats.expired++
+      this.onExpired?.(ref)
+    } else if (reason === 'evicted') this.stats.evicted++
     if (this.tombstones !== null) this.tombstones.onEntryRemoved(this, ref, reason)
     this.#find(ref)
     this.index.locate(this.#foundSlot, this.#foundHash, ref)

@@ -381,3 +381,37 @@ test('a value above the present limits is loaded, and snapshots wait until it is
   scene.call('DEL large')
   assert.ok(countSaves() > 0)
 })
+
+/** Sets all clocks a day ahead for three seconds. */
+function expireEarly(scene: DiskScene): void {
+  const { addresses, world } = scene.mesh
+  for (const offsetMs of [86_400_000, 0]) {
+    for (const address of addresses) world.setSkew(address, { offsetMs, driftPpm: 0 })
+    scene.runFor(3000)
+  }
+}
+
+for (const size of [1, 3]) {
+  test(`a key that expired early stays gone after a restart with the right clock, in a mesh of ${size}`, () => {
+    const scene = new DiskScene({ size })
+    scene.call('SET saved 1 EX 3600')
+    for (const number of scene.numbers) scene.save(number)
+    scene.call('SET logged 1 EX 3600', 'SET renewed 1 PX 20')
+    scene.runFor(20)
+    // The expiry of the first value is logged behind the second value.
+    scene.call('APPEND renewed 2')
+    expireEarly(scene)
+    assert.deepEqual(scene.call('KEYS *'), ['["renewed"]'])
+    scene.restart()
+    assert.deepEqual(scene.call('KEYS *', 'GET renewed'), ['["renewed"]', '"2"'])
+  })
+}
+
+test('expiries beyond their limit are not logged', () => {
+  const scene = new DiskScene({ size: 1 })
+  scene.diskOf(0).limits.expiriesBytesMax = 10
+  scene.call('SET a 1 EX 3600', 'SET b 1 EX 3600')
+  expireEarly(scene)
+  scene.restart()
+  assert.match(scene.call('DBSIZE')[0]!, /^\D*1$/)
+})
