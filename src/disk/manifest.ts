@@ -11,7 +11,9 @@ import { DiskFailure, type DiskFile, type Folder } from './folder.ts'
 import type { Roll } from './roll.ts'
 
 /** The version of all files in the folder. Effects and whole entries are part of it. */
-export const FORMAT = 1
+const FORMAT = 2
+/** That of 0.1.0, a subset of the current one. Each start saves the manifest before it appends a record, which upgrades the folder. */
+const FORMAT_MIN = 1
 export const MANIFEST_NAMES = ['manifest.1', 'manifest.2'] as const
 /** Before the names of files that are kept aside. */
 export const DAMAGED = 'damaged.'
@@ -86,9 +88,9 @@ function readCopy(folder: Folder, name: string): Manifest | undefined {
   const [, format, hash, json] = /^hypercache (\d{1,9}) (\d+)\n([^\n]*)\n/.exec(bytes.toString()) ?? []
   if (!isRead || json === undefined) return undefined
   if (hashBytes(Buffer.from(json), Number(format)) !== Number(hash)) return undefined
-  if (Number(format) === FORMAT) return JSON.parse(json) as Manifest
+  if (Number(format) >= FORMAT_MIN && Number(format) <= FORMAT) return JSON.parse(json) as Manifest
   throw new DiskFailure(
-    `the files in ${folder.path} have format ${format}, and this program reads format ${FORMAT}: start the version that wrote them`,
+    `the files in ${folder.path} have format ${format}, and this program reads formats ${FORMAT_MIN} to ${FORMAT}: start the version that wrote them`,
   )
 }
 

@@ -9,7 +9,6 @@ import { humanBytes } from '../commands/server/memory-figures.ts'
 import { DiskFailure } from '../disk/folder.ts'
 import {
   DAMAGED,
-  FORMAT,
   logName,
   MANIFEST_NAMES,
   type Manifest,
@@ -71,7 +70,7 @@ function ownerText(path: string, { owner, roll }: Manifest): string {
   const mesh =
     roll &&
     ` Its mesh ${meshIdText(roll.meshId)} has data at ${listed(roll.holders.map(({ name }) => name))}.`
-  return `${path} has the files of ${node}, in format ${FORMAT}.${mesh ?? ''}`
+  return `${path} has the files of ${node}.${mesh ?? ''}`
 }
 
 function readAll(folder: RealFolder, manifest: Manifest): Findings {

@@ -5,6 +5,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { DiskFailure } from '../../src/disk/folder.ts'
+import { MANIFEST_NAMES } from '../../src/disk/manifest.ts'
+import { hashBytes } from '../../src/store/xxhash.ts'
 import { withFlippedBit } from '../support/simulated-disk.ts'
 import { runUntil, runUntilCalm } from './data-scenes.ts'
 import { DiskScene } from './disk-scene.ts'
@@ -414,4 +416,21 @@ test('expiries beyond their limit are not logged', () => {
   expireEarly(scene)
   scene.restart()
   assert.match(scene.call('DBSIZE')[0]!, /^\D*1$/)
+})
+
+test('a start upgrades a folder of format 1, so that 0.1.0 refuses it instead of misreading it', () => {
+  const scene = new DiskScene({ size: 1 })
+  const disk = scene.mesh.disks[0]!
+  scene.call('SET a 1')
+  scene.runFor(1000)
+  scene.losePower()
+  for (const name of MANIFEST_NAMES) {
+    const json = String(disk.image.get(name)).split('\n')[1]!
+    const manifest = `hypercache 1 ${hashBytes(Buffer.from(json), 1)}\n${json}\n`
+    disk.image = new Map(disk.image).set(name, Buffer.from(manifest))
+  }
+  scene.start()
+  runUntilCalm(scene.mesh)
+  assert.deepEqual(scene.call('GET a'), ['"1"'])
+  for (const name of MANIFEST_NAMES) assert.match(String(disk.image.get(name)), /^hypercache 2 /)
 })
