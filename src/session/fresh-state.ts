@@ -88,6 +88,7 @@ export function freshState(
     monitors: new Monitors((line) => state.relay?.show(line)),
     ...freshFigures(commands, ports, space, clients),
     startedMs: ports.wallMs(),
+    startedUs: ports.monotonicUs(),
     mesh: new SingleNodeMesh(config, runId, () => state.port),
     ...WITHOUT_MESH,
     ...WITHOUT_ADAPTERS,

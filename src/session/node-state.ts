@@ -150,6 +150,8 @@ export interface NodeState {
   readonly history: History
   readonly hotKeys: HotKeys
   readonly startedMs: number
+  /** The same moment on the monotonic clock. */
+  readonly startedUs: number
   /** 40 hex characters, new at each start (INFO run_id). */
   readonly runId: string
   /** Counters of the listener's connections. */

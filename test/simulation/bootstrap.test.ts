@@ -100,6 +100,8 @@ test('a forgotten node that was only cut off is reported when it returns, and on
   assert.deepEqual([setAt(0), setAt(2)], ['+OK', '+OK'])
   mesh.crash(1, false)
   mesh.start(1)
+  // A clock step must not make the node that kept running look restarted.
+  mesh.world.setSkew(mesh.addresses[0]!, { offsetMs: -3_600_000, driftPpm: 0 })
   mesh.isolate(mesh.addresses[2]!, false)
   runUntil(mesh, 'the sides have merged', () => mesh.isCalm && mesh.areLinked)
   mesh.world.runFor(1000)

@@ -219,8 +219,8 @@ export class Agent implements AgentMethods {
   }
 
   #figures(): NodeFigures {
-    const { clients, config, mesh, ports, space, startedMs, statistics } = this.#node
-    const uptimeMs = Math.max(0, ports.wallMs() - startedMs)
+    const { clients, config, mesh, ports, space, startedUs, statistics } = this.#node
+    const uptimeMs = (ports.monotonicUs() - startedUs) / 1000
     return {
       version: VERSION,
       uptimeSeconds: Math.floor(uptimeMs / 1000),
@@ -295,7 +295,7 @@ export class RecentLatency {
   #newer: Reading = this.#older
 
   read(buckets: LatencyBuckets, uptimeMs: number): NodeFigures['latency'] {
-    if (Math.abs(uptimeMs - this.#newer.uptimeMs) >= WINDOW_MS) {
+    if (uptimeMs - this.#newer.uptimeMs >= WINDOW_MS) {
       this.#older = this.#newer
       this.#newer = { uptimeMs, total: buckets.merged() }
     }
