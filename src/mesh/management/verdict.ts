@@ -111,7 +111,7 @@ export function twoMeshes(ownId: string, { addresses, meshId }: OtherMesh): Text
   const [younger, which] = ownId > meshId ? [ownId, 'this one'] : [meshId, 'the other one']
   return {
     text: `Two meshes were founded, and both have data: this one (${ownId}), and ${meshId} at ${listed(addresses)}.`,
-    advice: `The younger is ${which}. To drop its keys and let its nodes join the older one, run: hypercache dissolve ${younger}`,
+    advice: `The younger is ${which}, if both were founded with correct clocks. To drop its keys and let its nodes join the older one, run: hypercache dissolve ${younger}`,
   }
 }
 
