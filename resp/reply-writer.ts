@@ -24,7 +24,7 @@ const ZERO = 48
 export interface GrowthLimit {
   /** The length that the writer may reach. */
   lengthMax(writer: ReplyWriter): number
-  /** The writer needs a greater length than that. Throws if the reply has to be stopped. */
+  /** Called when the output would exceed that length. Throws to abort the reply. */
   onExcess(neededLength: number): void
 }
 

@@ -47,7 +47,7 @@ const TOO_LONG = 'ERR the request is too long to be sent to other nodes: nothing
 const ABOVE_QUERY_LIMIT =
   'ERR the request is longer than client-query-buffer-limit of its primary: nothing was done'
 const ABOVE_BULK_LIMIT = 'ERR an argument is longer than proto-max-bulk-len of its primary: nothing was done'
-/** Neither of these two directives can be lower. */
+/** The minimum value of both directives. */
 const SHORT_REQUEST_BYTES = 2 ** 20
 const FRAME_OVER_BUDGET =
   'TRYAGAIN earlier requests of this pipeline have used up request-memory-limit: nothing was run'

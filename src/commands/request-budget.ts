@@ -43,13 +43,13 @@ export class RequestBudget {
   readonly limits: RequestLimits
   /** The running command has reserved this much. Assign an earlier value to give back what has become garbage since. */
   reservedBytes = 0
-  /** A transaction or script has had a command refused that it cannot do without. */
+  /** A write of the current transaction or script was rejected for exceeding the budget. */
   isExceeded = false
   /** False once a transaction has changed a function library: a rollback restores only keys. */
   isReversible = true
   readonly #space: Keyspace
   readonly #effects: EffectLog
-  /** By the earlier commands of a transaction or script. */
+  /** The bytes used by the earlier commands of a transaction or script. */
   #usedBytes = 0
   #hasEarlierWrites = false
   #outputBytes = 0

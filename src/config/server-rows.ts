@@ -76,7 +76,7 @@ export const serverRows = [
     name: 'client-query-buffer-limit',
     type: 'bytes',
     default: '1073741824',
-    // Half as much again as the longest string. The node that forwards a request holds about six copies of it.
+    // 1.5 times the maximum string length. The node that forwards a request holds about six copies of it.
     memoryShare: 3 / 64,
     min: 1048576,
     max: INT64_MAX,

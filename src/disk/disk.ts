@@ -49,7 +49,7 @@ export interface StoredNode {
 const RESERVE = 'reserve'
 /** Of changes that are only in memory: those of a long script, or those that the disk does not take. */
 export const BACKLOG_BYTES_MAX = 2 ** 30
-/** Of the memory of the node: how far the keys may exceed `maxmemory` when an automatic snapshot begins. */
+/** As a fraction of the node's memory: how far the data may exceed `maxmemory` when an automatic snapshot begins. */
 const SNAPSHOT_EXCESS_SHARE = 1 / 8
 const TICK_MS = 500
 const NOTHING = Buffer.alloc(0)

@@ -39,7 +39,7 @@ interface PeerClock {
   readonly offsetMs: number
   /** How far this node's wall clock is ahead, as the peer has measured it. */
   readonly ownLeadMs: number
-  /** One bit per slot, set where the peer is the acting primary. Undefined: it is that nowhere. */
+  /** One bit per slot, set where the peer is the acting primary. Undefined if there is no such slot. */
   readonly actingSlots: Uint8Array | undefined
 }
 

@@ -23,7 +23,7 @@ export const UNSET = 'unset'
 
 /** What one node has configured for a directive that has an override. */
 export interface ConfigRecord {
-  /** Of the override. */
+  /** The version of the override. */
   readonly version: number
   /** The hashes of the configured value: the one that the override has replaced, and the latest. */
   readonly replaced: string

@@ -73,7 +73,7 @@ export class Snapshots implements SnapshotHooks, SnapshotSource {
     return [...this.#open.values()].reduce((sum, { snapshot }) => sum + snapshot.heldBytes, 0)
   }
 
-  /** For a node that has all slots to itself. */
+  /** For a standalone node, which owns all slots. */
   open(wanted: Uint8Array, done: (reader: SnapshotReader | string) => void): void {
     this.#node.pause.run('data', () => {
       const id = this.begin(wanted.slice(), !wanted.includes(0), THIS_NODE)

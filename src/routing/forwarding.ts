@@ -7,7 +7,7 @@
  * start (fencing.ts). A read is routed again, but it may be what has ended its primary. So it goes to one other node at most, only
  * if it is short, and with a mark. That node runs only plain reads (router.ts), and only up to a short reply (reply-limit.ts).
  *
- * A mesh that is together tells of an open outcome as a Redis does that dies: it closes the connection. Every library is
+ * With `together`, the connection is closed when a write's outcome is unknown, as a crashed Redis would. Every library is
  * prepared for that, whereas an unknown error ends a worker of Celery. But first it asks whether the write has left any trace
  * (in-doubt-frames.ts). Like a read, a write without a trace goes to one other node at most, and only if it is plain and short.
  */
@@ -133,7 +133,7 @@ const OVERLOADED_TRIES_MAX = 2
 const SPARES_MAX = 64
 const SPARE_ITEMS_MAX = 4096
 const RESENDS_MAX = 64
-/** A longer request may have taken the last memory of its primary. */
+/** Longer requests are not retried, because they may have made the primary run out of memory. */
 const REPEATED_BYTES_MAX = 2 ** 20
 /** Clients share this many counters of open requests. */
 const CLIENT_COUNTERS = 4096

@@ -15,7 +15,7 @@ export interface BusyNotice {
   readonly id: string
   /** When the node's process started: tells a restarted node from its former process. */
   readonly birth: number
-  /** Of a monotonic clock of the sender: it only orders the notices of one process. */
+  /** Read from the sender's monotonic clock. It only orders the notices of one process. */
   readonly sentMs: number
 }
 

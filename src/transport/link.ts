@@ -388,7 +388,7 @@ export class Link implements ReceivingLink, WireEvents {
       this.turnedAway = step.turnedAway
       this.context.counters.turnedAway++
       this.#log.turnedAway(step.turnedAway)
-      // A node that is starting is dialled again as soon as one whose port is still closed.
+      // Redial a starting node with the same backoff as one whose port is still closed.
       this.close(step.turnedAway === 'starting' ? 'refused' : 'turned-away')
     } else if (step.refusal !== undefined) {
       this.#refuse(step.refusal, step.detail)

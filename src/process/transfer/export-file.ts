@@ -26,7 +26,7 @@ import { sum } from './key-pages.ts'
 import type { Progress } from './progress.ts'
 import { type Address, loginOf, mayPass, nameOf, openSocket, TransferError } from './server.ts'
 
-/** What not every server reads, by the RDB type. */
+/** Descriptions of the RDB types that some servers cannot load. */
 const NEWER_TYPES: Readonly<Record<number, (count: number) => string>> = {
   [RDB.streamWithCounters]: (count) =>
     `${counted(count, 'stream')} with groups or deleted entries: Redis 7 or Valkey.`,
@@ -64,7 +64,7 @@ export async function exportFile(
   { isForValkey, signal }: ExportOptions,
   progress: Progress,
 ): Promise<string> {
-  // In a container each export has the same pid, so that would meet the file of a killed one.
+  // The pid is not unique in a container, and would collide with the file of a killed export.
   const [receivedPath, convertedPath] = [`${path}.${randomUUID()}.part`, `${path}.${randomUUID()}.part`]
   try {
     await receiveWithRetries(receivedPath, address, signal, progress)

@@ -32,7 +32,7 @@ export type Replacement = { readonly savedAs: Buffer } | { readonly refusal: str
 const SAVED_FOR_MS = 7 * 24 * 3600 * 1000
 const FETCH_DEADLINE_MS = 5000
 const FETCH_ATTEMPTS_MAX = 10
-/** Every slot is the slot of a number below this one. */
+/** For every slot, some number below this bound hashes to it. */
 const HASH_TAG_MAX = 200_000
 const NOT_WRITABLE = 'the key was removed, or this node no longer serves it'
 

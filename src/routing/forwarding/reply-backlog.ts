@@ -378,7 +378,7 @@ class Backlog {
   isForgotten = false
   /** When something was last added or fetched. */
   usedMs = 0
-  /** Of the latest fetch. */
+  /** The permit of the latest fetch. */
   fetchPermit: FetchPermit = { permit: NO_PERMIT, abandonedFrame: 0 }
 
   /** The length of the next reply; 0: it is not known. */

@@ -7,7 +7,7 @@ export class WritePermit {
   /** The generation of this node that the coordinator had seen when it sent the request. */
   generation = NO_GENERATION
   #deadlineMs = 0
-  /** Of the link on which the request arrived. */
+  /** The fencing state of the link on which the request arrived. */
   #link = new LinkFencing()
 
   /** `deadlineMs` is a time on the monotonic clock of this node. */

@@ -28,7 +28,7 @@ export interface Json {
 
 class Refusal extends Error {}
 
-/** Is told of the memory that parsing takes, and may stop it by throwing. */
+/** Accounts for the memory that parsing allocates, and may abort it by throwing. */
 export interface MemoryMeter {
   reservedBytes: number
   reserve(bytes: number): void
