@@ -227,7 +227,11 @@ export const ROWS: readonly Row[] = [
       'test/simulation/disk-rules.test.ts',
     ],
   },
-  { tier: 'long', mode: 'file', paths: ['test/process/memory-attacks.test.ts'] },
+  {
+    tier: 'long',
+    mode: 'file',
+    paths: ['test/process/memory-attacks.test.ts', 'test/transfer/largest-values.test.ts'],
+  },
   // It starts a mesh 1,500 times.
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-bytes.test.ts'] },
   // Fixed seeds of simulations for which CI runs new seeds.
