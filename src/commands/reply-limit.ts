@@ -17,6 +17,18 @@ const TOO_LONG_TO_REPEAT =
 
 /** For the lines around a value of the greatest length, and for room that is reserved and not used. */
 const MARGIN_BYTES = 65_536
+/** Writes that can return a whole collection. They build the reply before their first change, so they can still be stopped. */
+const BULK_POPS: ReadonlySet<string> = new Set([
+  'lpop',
+  'rpop',
+  'lmpop',
+  'blmpop',
+  'spop',
+  'zpopmin',
+  'zpopmax',
+  'zmpop',
+  'bzmpop',
+])
 
 export class ReplyLimit implements GrowthLimit {
   isRunning = false
@@ -36,6 +48,7 @@ export class ReplyLimit implements GrowthLimit {
   onExcess(neededLength: number): void {
     const call = this.#call
     const { args, budget, node, reply, row, session } = call
+    if (BULK_POPS.has(row.name)) return checkPoppedBytes(call, neededLength - session.replyStart)
     if (!isStoppable(row, args)) return
     // What can be stored can be read, unless an operator has said otherwise.
     const valueBytesMax = Math.max(budget.limits.stringBytesMax, budget.limits.collectionBytesMax)
@@ -82,6 +95,12 @@ export function stopReply(call: Call): never {
 /** For a write that can repeat a value at will: stops it, before its first change, if it would reply with too many bytes. */
 export function reserveReply(call: Call, bytes: number): void {
   if (bytes > MARGIN_BYTES && !call.isReplay && bytes > replyBytesMax(call)) stopReply(call)
+}
+
+/** Stops a pop, before its first change, if its reply exceeds the memory budget. A single element always fits. */
+export function checkPoppedBytes({ budget }: Call, bytes: number): void {
+  const { memoryBytesMax, stringBytesMax } = budget.limits
+  if (bytes > Math.max(memoryBytesMax, stringBytesMax) + MARGIN_BYTES) throw new CommandStopped(budget.error)
 }
 
 export function isReplyFull(call: Call): boolean {

@@ -100,3 +100,38 @@ test('several exports of the largest collections kill no node', OPTIONS, async (
   small.assertAlive('the exports')
   t.diagnostic(`peaks: ${small.watcher.describe()}`)
 })
+
+test('requests that would copy a whole collection of the maximum size are refused', OPTIONS, async (t) => {
+  const small = await SmallMesh.start(t, 'auto')
+  const fields = times(60, String)
+  const collections: [add: (i: number) => string[], ...requests: string[]][] = [
+    [
+      () => ['RPUSH', 'k', ONE_MB],
+      `EVAL ${"redis.call('dump','k');".repeat(8)} 0`,
+      'LPOP k 99',
+      'RPOP k 99',
+      'LMPOP 1 k LEFT COUNT 99',
+      'BLMPOP 0 1 k LEFT COUNT 99',
+    ],
+    [(i) => ['SADD', 'k', i + ONE_MB], 'SPOP k 99'],
+    [
+      (i) => ['ZADD', 'k', '0', i + ONE_MB],
+      'ZPOPMIN k 99',
+      'ZPOPMAX k 99',
+      'ZMPOP 1 k MIN COUNT 99',
+      'BZMPOP 0 1 k MAX COUNT 99',
+    ],
+    [(i) => ['HSET', 'k', `${i}`, ONE_MB], `HGETDEL k FIELDS ${fields.length} ${fields.join(' ')}`],
+  ]
+  for (const [add, ...requests] of collections) {
+    await small.send('filling', [['DEL', 'k'], ...times(fields.length, add)])
+    const size = await small.call('MEMORY', 'USAGE', 'k')
+    await small.sendUnparsed('DUMP in MULTI', [['MULTI'], ...times(8, () => ['DUMP', 'k']), ['EXEC']])
+    for (const request of requests) {
+      const reply = await small.call(...request.split(' '))
+      assert.match(String(reply.value).slice(0, 200), /request-memory-limit/, request)
+    }
+    assert.equal((await small.call('MEMORY', 'USAGE', 'k')).value, size.value)
+  }
+  t.diagnostic(`peaks: ${small.watcher.describe()}`)
+})

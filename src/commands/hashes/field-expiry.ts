@@ -25,7 +25,7 @@ import {
   readExpiry,
 } from '../keys/expiry-arguments.ts'
 import { CONDITIONS_BROKEN, isAllowed, readConditions, replyExpiry } from '../keys/times-to-live.ts'
-import { reserveReply } from '../reply-limit.ts'
+import { checkPoppedBytes, reserveReply } from '../reply-limit.ts'
 
 const WRONG_COUNT = 'ERR numfields should be greater than 0 and match the provided number of fields'
 
@@ -113,6 +113,7 @@ function hgetdel(call: Call): void {
   const { args, space } = call
   let ref = openFields(call, WRONG_COUNT, true)
   if (ref === WRONG_TYPE_REF) return
+  if (ref !== 0) checkPoppedBytes(call, valueBytesOfFields(call, ref))
   let isChanged = false
   for (let i = request.first; i < args.count; i++) {
     if (!replyField(call, ref, i)) continue

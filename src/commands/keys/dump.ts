@@ -51,6 +51,9 @@ const request = { replaces: false, isAbsolute: false, idleSeconds: -1, frequency
 function dump(call: Call): void {
   const ref = call.find(1)
   if (ref === 0) return call.reply.nil()
+  // Any stored value can be dumped on its own. A transaction or script could repeat that faster than the copies are freed.
+  const isNested = !call.mayBlock
+  if (isNested) call.budget.reserve(call.space.entries.bytesOf(ref))
   scratch.clear()
   try {
     writePayload(call.space, ref, scratch)

@@ -193,10 +193,8 @@ function popSome(call: Call, ref: number, count: number): void {
     popped.push(Buffer.from(bytes.subarray(start, end)))
   })
   reply.set(count)
-  for (const one of popped) {
-    reply.bulkBuffer(one)
-    ref = removeElement(space, ref, one, 0, one.length)
-  }
+  for (const one of popped) reply.bulkBuffer(one)
+  for (const one of popped) ref = removeElement(space, ref, one, 0, one.length)
   space.changed(ref)
   if (count > EFFECT_MEMBERS_MAX) effects.put(ref)
   else if (effects.isOn) effects.run(call.database, 'SREM', call.args, 1, ...popped)
