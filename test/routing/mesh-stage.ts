@@ -272,7 +272,7 @@ export class StageNode {
       readIndex,
       replica,
       settings,
-      fences: NO_FENCING,
+      fences: this.#fences(),
       isEdge: false,
       call: executor.call,
       dispatch: this.node.dispatch,
@@ -327,6 +327,18 @@ export class StageNode {
     this.eviction.flush()
     this.batches.flush()
     this.readIndex.flush()
+  }
+
+  /** A running peer is reached again at once. A killed one refuses connections, and has been replaced. */
+  #fences(): typeof NO_FENCING {
+    return {
+      ...NO_FENCING,
+      whenReachedOrReplaced: (peerId, _expiresMs, _slots, callback) => {
+        const isAlive = this.#stage.alive.has(peerId)
+        if (!isAlive) this.waits.undelivered.onRefused(peerId)
+        this.#stage.deliver(() => callback(isAlive ? 'byLink' : 'byTerm'))
+      },
+    }
   }
 
   tick(): void {

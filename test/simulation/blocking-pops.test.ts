@@ -19,6 +19,7 @@ function setUp(placement: string, coordinator: 'first replica' | 'second replica
   const [from, to] = [node.address, mesh.addresses[primary]!]
   return {
     mesh,
+    primary,
     key: keyAt(mesh, primary),
     producer: scene.at(primary),
     worker: connect(mesh, node),
@@ -88,21 +89,24 @@ test('if the partition lasts, the outcome is reported as unknown and the primary
   assert.equal(undelivered.byteCount, 0)
 })
 
-test('a blocked client follows a failover without an error', () => {
-  for (const [fault, limitMs] of [
-    ['kill', 300],
-    ['freeze', 4000],
-  ] as const) {
-    const { at, mesh, primary, replica } = sceneOf(() => ({}))
-    const worker = at(replica)
-    worker.send('BLPOP queue 0')
-    at(replica).call('SET k v')
-    const startMs = mesh.world.nowMs
-    if (fault === 'kill') mesh.crash(primary, false)
-    else mesh.world.pause(mesh.addresses[primary]!)
-    assert.equal(at(replica).call('LLEN queue'), ':0')
-    at(replica).call('RPUSH queue job')
-    assert.equal(worker.take(), '["queue", "job"]')
-    assert.ok(mesh.world.nowMs - startMs < limitMs, `${fault}: ${mesh.world.nowMs - startMs} ms`)
-  }
+for (const coordinator of ['first replica', 'second replica', 'edge node'] as const) {
+  test(`a client blocked at the ${coordinator} follows the failover of a killed primary without an error`, () => {
+    const { key, mesh, primary, worker } = setUp('auto', coordinator)
+    worker.send(`BLPOP ${key} 0`)
+    mesh.world.runFor(200)
+    mesh.crash(primary, false)
+    mesh.world.runFor(300)
+    connect(mesh, mesh.up[0]!).call(`RPUSH ${key} job`)
+    assert.equal(worker.take(), `["${key}", "job"]`)
+  })
+}
+
+test('a pop is not repeated silently after a running primary was deposed, because it may have run there', () => {
+  const { key, mesh, primary, producer, worker } = setUp('auto', 'first replica')
+  producer.call(`RPUSH ${key} first second`)
+  const address = mesh.addresses[primary]!
+  for (const other of mesh.addresses) if (other !== address) mesh.world.cut(address, other)
+  worker.send(`BLPOP ${key} 0`)
+  runUntil(mesh, 'the wait ends', () => worker.state.isClosed || worker.replies.length > 0)
+  assert.deepEqual(worker.replies, [])
 })

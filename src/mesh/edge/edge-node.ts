@@ -142,7 +142,9 @@ export class EdgeNode implements MemberBelief, PoolEvents {
   }
 
   /** A failed dial is repeated. Only the time without a link counts. */
-  onUnreachable(): void {}
+  onUnreachable(_address: string, id: string, wasRefused: boolean): void {
+    if (wasRefused && id !== '') this.#mesh.routing.waits.undelivered.onRefused(id)
+  }
 
   /** Called before each turn: requests may arrive before the first tick after a freeze. */
   onTurn(): void {

@@ -39,7 +39,12 @@ export class BlockingRequests {
       heartbeats,
     )
     this.served = new LocalWaits(parts, this.undelivered)
-    this.remote = new RemoteWaits({ ...parts, writer, served: this.served })
+    this.remote = new RemoteWaits({
+      ...parts,
+      writer,
+      served: this.served,
+      isRefusing: (peerId) => this.undelivered.isRefusing(peerId),
+    })
     this.#parts = parts
     this.#keys = new RequestKeys(parts.call)
   }

@@ -13,7 +13,8 @@
  * the other replica. So such a wait is in doubt, and its client stays blocked, even beyond its timeout, until one of these happens:
  *
  *   a new link is up                 `unwait` fetches the reply, or confirms that nothing was popped
- *   the primary has failed           once a quorum confirms its successor the request moves there, unless a pop was announced
+ *   the primary was killed           once a quorum confirms its successor the request moves there, unless a pop was announced
+ *   a silent primary is replaced     it may have popped, so the outcome is reported as unknown
  *   WAIT_MS_MAX has passed           the outcome is reported as unknown
  */
 import type { Args } from '../../../resp/index.ts'
@@ -36,6 +37,7 @@ import { EVERY_WAIT, type LocalWaits } from './local-waits.ts'
 export interface RemoteWaitsParts extends RoutingParts {
   readonly writer: RequestWriter
   readonly served: LocalWaits
+  isRefusing(peerId: string): boolean
 }
 
 interface Wait {
@@ -71,6 +73,8 @@ interface Wait {
 
 const DEADLINE_MS = 4000
 const RETRY_DELAY_MS = 50
+/** A failover can be confirmed before this node has redialled the killed primary, and so learnt that it is dead. */
+const REFUSAL_POLLS_MAX = 10
 const TRIES_MAX = 100
 /** A wait that no node accepts for this long is given up. */
 const WAIT_MS_MAX = 10_000
@@ -237,11 +241,20 @@ export class RemoteWaits {
     const { number, peerId, slots } = wait
     fences.whenReachedOrReplaced(peerId, clock.monotonicMs() + WAIT_MS_MAX, slots, (reason) => {
       if (this.#byNumber.get(number) !== wait) return
-      if (reason === 'byTerm') return this.#onRefused(wait)
+      if (reason === 'byTerm') return this.#onPrimaryReplaced(number)
       if (reason === 'byDeadline') return this.#leaveOpen(wait)
       wait.doubt = 'fetching'
       this.#end(peerId, number)
     })
+  }
+
+  #onPrimaryReplaced(number: number, polls = 0): void {
+    const { clock, isRefusing } = this.#parts
+    const wait = this.#byNumber.get(number)
+    if (wait === undefined) return
+    if (isRefusing(wait.peerId)) this.#onRefused(wait)
+    else if (polls === REFUSAL_POLLS_MAX) this.#leaveOpen(wait)
+    else clock.after(RETRY_DELAY_MS, () => this.#onPrimaryReplaced(number, polls + 1))
   }
 
   /** The request does not wait at the other node, or no longer. */

@@ -89,6 +89,11 @@ export class UndeliveredPops {
     return pop?.reply
   }
 
+  /** Has the peer refused a connection in the last few seconds, as the port of a killed process does? */
+  isRefusing(peerId: string): boolean {
+    return this.#refusing.has(peerId)
+  }
+
   onRefused(peerId: string): void {
     if (this.#refusing.has(peerId)) return
     this.#refusing.add(peerId)
