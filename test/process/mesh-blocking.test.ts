@@ -206,7 +206,7 @@ test('a stream with its group and its blocked readers outlives the kill of every
   })
 })
 
-test('a frozen primary delays no client beyond its timeout, and pops nothing when it continues', {
+test('clients blocked at a frozen primary are disconnected, and it pops nothing when it continues', {
   timeout: 90_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
@@ -215,13 +215,15 @@ test('a frozen primary delays no client beyond its timeout, and pops nothing whe
     const waiting = await begin(entry, key, 'BLPOP', key, '0')
     const brief = await begin(entry, key, 'BLPOP', `{${key}}none`, '1')
     actor.freeze()
-    assert.equal(show(await brief.next(PATIENT_MS)), '(nil-array)')
+    // A primary that is cut off looks the same, and may have popped.
+    for (const one of [waiting, brief]) assert.equal(show(await one.next(PATIENT_MS)), '(closed)')
+    const reconnected = await begin(entry, key, 'BLPOP', key, '0')
     await push(pusher, key, 'one', 'two')
-    assert.equal(show(await waiting.next(PATIENT_MS)), `["${key}", "one"]`)
+    assert.equal(show(await reconnected.next(PATIENT_MS)), `["${key}", "one"]`)
     actor.thaw()
     await mesh.formed(3)
     const client = await pusher.connect()
     assert.equal(show(await client.call('LRANGE', key, '0', '-1')), '["two"]')
-    for (const one of [waiting, brief, client]) one.destroy()
+    for (const one of [waiting, brief, reconnected, client]) one.destroy()
   })
 })
