@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import * as attacks from '../commands/memory-attacks.ts'
 import { MB, SmallMesh, type UnparsedReplies } from '../support/small-mesh.ts'
 
@@ -11,14 +12,24 @@ const SIZES: attacks.Sizes = { hugeBytes: 4 * MB, tinyCount: 200_000, repeats: 1
 /** With the target and a copy of it, the nodes are nearly full. */
 const BALLAST_MB = 60
 
+/** An attack may have filled the nodes. The primary refuses writes until the replicas have applied the cleanup and reported that. */
+async function awaitFreeMemory(small: SmallMesh): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    const reply = await small.call('SET', 'probe', '')
+    if (reply.value === 'OK') return
+    assert.match(String(reply.value), /^OOM/)
+    assert.ok(attempt < 1000, 'the memory of deleted keys is not freed')
+    await sleep(10)
+  }
+}
+
 async function attackTarget(small: SmallMesh, target: attacks.Target): Promise<void> {
   const sizeOfTarget = async (): Promise<number> =>
     Number((await small.call('MEMORY', 'USAGE', attacks.KEY)).value) || 0
   const create = async (): Promise<number> => {
-    await small.sendUnparsed(`creating ${target.name}`, [
-      ...attacks.cleanUp(SIZES),
-      ...target.create(attacks.KEY),
-    ])
+    await small.send('cleaning up', attacks.cleanUp(SIZES))
+    await awaitFreeMemory(small)
+    await small.sendUnparsed(`creating ${target.name}`, target.create(attacks.KEY))
     return sizeOfTarget()
   }
   const fullSize = await create()

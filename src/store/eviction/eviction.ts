@@ -148,7 +148,7 @@ export class Eviction {
    * nothing can be evicted, memory is full.
    */
   makeRoom(evictionsMax = EVICTIONS_PER_CALL_MAX): boolean {
-    if (!this.#mayEvict()) return false
+    if (!this.#mayEvict()) return this.#freeDeleted()
     if (this.elsewhere !== null && this.#isOver(URGENT_SHARE)) this.relieve()
     for (let done = 0; done < evictionsMax; done++) {
       const shortBytes = this.#shortBytes()
@@ -158,6 +158,13 @@ export class Eviction {
       if (!this.#evictAnywhere(shortBytes)) return false
     }
     return true
+  }
+
+  /** Frees deleted collections until there is room, so that no write is refused because of them. False: memory is still full. */
+  #freeDeleted(): boolean {
+    const { lazyFree } = this.#space.entries.large
+    while (lazyFree.step()) if (!this.isOverLimit()) return true
+    return false
   }
 
   /** An import must stop when the mesh is full, and not lose keys. */
