@@ -193,3 +193,10 @@ test('errors without effect count as refusals, -TIMEOUT as unknown, any other er
   assert.equal(write.returnedMs, Number.POSITIVE_INFINITY)
   assert.throws(() => conclude(write, error('NOTPRIMARY this node is not the primary of the slot'), 5))
 })
+
+test('a resent SET may take effect after a concurrent write, although its original has set the same value', () => {
+  const original = [{ ...did(0, 0, 'SET r a'), fencedMs: 15 }, did(5, 10, 'GET r', bulk('a'))]
+  const later = [did(30, 40, 'SET r b', OK), did(70, 80, 'GET r', bulk('a'))]
+  assert.equal(resultOf(...original, did(20, 60, 'SET r a', OK), ...later), 'linearizable')
+  assert.equal(resultOf(...original, did(20, 25, 'SET r a', OK), ...later), 'impossible')
+})

@@ -30,6 +30,8 @@ export interface Judgement {
 }
 
 const STEPS_MAX = 400_000
+/** Their replies do not show whether they changed the value. A resent one may change nothing now, and something later. */
+const BLIND_WRITES: ReadonlySet<string> = new Set(['SET', 'MSET', 'HSET', 'ZADD'])
 
 interface Frame {
   readonly choices: readonly number[]
@@ -133,9 +135,10 @@ class Search {
     }
     closed.sort((a, b) => this.#all[a]!.returnedMs - this.#all[b]!.returnedMs)
     // An operation that is possible now and changes nothing can be placed here: every order with it at a later place
-    // stays valid. The exception is a write that would exclude a fenced operation.
+    // stays valid. The exceptions are a blind write, and a write that would exclude a fenced operation.
     const idle = closed.find((at) => {
       const operation = this.#all[at]!
+      if (BLIND_WRITES.has(operation.words[0]!)) return false
       const excludesAnother = operation.isWrite && operation.invokedMs > firstFenceMs
       return !excludesAnother && this.#model.step(state, operation) === state
     })
