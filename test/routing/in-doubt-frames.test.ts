@@ -11,7 +11,10 @@ const PRIMARY = { id: 'primary', birth: 5 }
 function stage() {
   const handlers = new Verbs()
   const links: { id: string }[] = []
-  const frames = new InDoubtFrames({ handlers, pool: { describe: () => links } } as unknown as InDoubtParts)
+  const frames = new InDoubtFrames({
+    handlers,
+    pool: { linkCountTo: () => links.length },
+  } as unknown as InDoubtParts)
   const receive = (peer: object, { number }: VerbRow, fields: unknown[], body = ''): unknown => {
     let reply: unknown
     const answer = (_correlation: number, [last]: unknown[]): void => void (reply = last)

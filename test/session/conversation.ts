@@ -208,7 +208,7 @@ export class World {
     const clients = new Clients()
     const read = (name: string): unknown => settings[name]
     const ports = { monotonicUs: () => this.nowMs * 1000, wallMs: () => this.nowMs, random32: () => 7 }
-    const config = { number: read, text: read, is: read } as Config
+    const config = { number: read, text: read, is: read, source: read } as Config
     const node = {
       config,
       users: new Users(config, commandNamesOf(table), () => ''),
