@@ -43,6 +43,8 @@ async function scrapeAfterTrouble(): Promise<string[]> {
   await client.call('CONFIG', 'SET', 'maxmemory', '1')
   await provoke('OOM')
   await client.call('CONFIG', 'SET', 'maxmemory', '0')
+  // A primary that is still recovering when its replica dies replies -CLUSTERDOWN instead.
+  await provoke('OK')
   await mesh.nodes[1]!.kill()
   await provoke('NOREPLICAS')
   client.destroy()
