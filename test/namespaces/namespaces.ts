@@ -6,6 +6,7 @@
  * never affected. Everything is removed with the namespaces. Needs root, iproute2 and iptables.
  */
 import { execFileSync } from 'node:child_process'
+import { networkInterfaces } from 'node:os'
 import type { TestContext } from 'node:test'
 import type { Place } from '../support/mesh-processes.ts'
 
@@ -29,6 +30,16 @@ function attempt(command: string, ...words: readonly string[]): void {
   }
 }
 
+/** Test files run concurrently. The search starts at the pid, so that two which start at the same moment differ too. */
+function unusedSubnet(): string {
+  const interfaces = Object.values(networkInterfaces()).flat()
+  for (let offset = 0; offset < 256; offset++) {
+    const subnet = `${TEST_NETWORKS}${(process.pid + offset) % 256}`
+    if (!interfaces.some((info) => info?.address.startsWith(`${subnet}.`))) return subnet
+  }
+  throw new Error(`all subnets of ${TEST_NETWORKS}0.0/16 are in use: delete the namespaces of earlier runs`)
+}
+
 export class Namespaces {
   readonly #count: number
   /** Names of interfaces have 15 letters at most. */
@@ -40,7 +51,7 @@ export class Namespaces {
   constructor(count: number) {
     this.#count = count
     this.#prefix = `hc${process.pid.toString(36)}`
-    this.#subnet = `${TEST_NETWORKS}${process.pid % 256}`
+    this.#subnet = unusedSubnet()
     try {
       this.#make()
     } catch (error) {

@@ -79,7 +79,7 @@ function simulations(firstSeed: number, isLong: boolean): Parts {
 
 export const TIERS: Readonly<Record<TierName, Tier>> = {
   quick: { command: 'npm test', lanesPerCore: 1, jobMinutesMax: 30, parts: () => ({}) },
-  system: { command: 'npm run test:system', lanesPerCore: 1.5, jobMinutesMax: 15, parts: () => ({}) },
+  system: { command: 'npm run test:system', lanesPerCore: 1.5, jobMinutesMax: 25, parts: () => ({}) },
   seeds: {
     command: 'npm run test:seeds',
     lanesPerCore: 1,

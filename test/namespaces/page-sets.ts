@@ -1,0 +1,62 @@
+/*
+ * Runs every command and program of a set of documentation pages, in network namespaces. The pages are split over several test
+ * files, because together they exceed the time limit of one job on a slow machine. HYPERCACHE_PAGES=trouble/slow,nodes selects pages.
+ */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { TestContext } from 'node:test'
+import type { Place } from '../support/mesh-processes.ts'
+import { hasRealRedis } from '../support/real-redis.ts'
+import { filesBelow } from '../tidy/source.ts'
+import { namespacesFor } from './namespaces.ts'
+import { copyOfTree, PageRunner, ROOT, removeTree } from './page-runner.ts'
+
+const MACHINES = 3
+const TROUBLESHOOTING = filesBelow('docs/run/trouble', '.md')
+export const PAGE_SETS = {
+  users: ['README.md', ...filesBelow('docs/use', '.md')],
+  operators: filesBelow('docs/run', '.md').filter((file) => !TROUBLESHOOTING.includes(file)),
+  troubleshooting: TROUBLESHOOTING,
+}
+const WANTED = (process.env.HYPERCACHE_PAGES ?? '').split(',')
+
+export const readPage = (file: string): string => readFileSync(join(ROOT, file), 'utf8')
+/** Pages without a node of their own ask the three nodes that `npm start` runs. */
+const START = /^(?:\$ )?(?:npm start|.*main\.js (?:start|mesh))\b/m
+/** After a fault another node may be the primary, or still be on its way back. So the next page gets a new mesh. */
+const FAULT = /^\$ .* mesh chaos /m
+
+export async function runPages(context: TestContext, files: readonly string[]): Promise<void> {
+  if (!hasRealRedis()) return context.skip('SKIPPED: redis-cli is not installed')
+  const network = namespacesFor(context, MACHINES + 2)
+  if (network === undefined) return
+  const places: Place[] = Array.from({ length: MACHINES + 2 }, (_, index) => network.place(index))
+  const directory = copyOfTree()
+  const shared = new PageRunner(directory, places[MACHINES]!, [])
+  try {
+    const pages = files.filter((file) => WANTED.some((name) => file.includes(name)))
+    let hasShared = false
+    for (const file of pages) {
+      const isAlone = START.test(readPage(file))
+      await context.test(file, async () => {
+        if (!isAlone && !hasShared) await shared.start()
+        hasShared ||= !isAlone
+        const runner = isAlone
+          ? new PageRunner(directory, places[MACHINES + 1]!, places.slice(0, MACHINES))
+          : shared
+        try {
+          await runner.run(file)
+        } finally {
+          if (isAlone || FAULT.test(readPage(file))) {
+            hasShared &&= isAlone
+            await runner.end()
+          }
+        }
+      })
+    }
+  } finally {
+    await shared.end()
+    removeTree(directory)
+    network.remove()
+  }
+}
