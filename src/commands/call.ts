@@ -40,6 +40,7 @@ export interface RunningRow {
   readonly group: string
   readonly effect: 'self' | 'declared' | undefined
   readonly findKeys: unknown
+  readonly isBulkPop: boolean
   handler(call: Call): void
   mayWrite(args: Args): boolean
   mayWait(args: Args): boolean

@@ -51,6 +51,7 @@ export class CommandRow {
   /** May also run for a client of another node. All other rows are for clients of this node only. */
   readonly travels: boolean
   readonly actsAsClient: boolean
+  readonly isBulkPop: boolean
   readonly handler: (call: Call) => void
   readonly subrows: Map<string, CommandRow>
   readonly subcommands: readonly CommandRow[]
@@ -88,6 +89,7 @@ export class CommandRow {
     this.serve = command.serve
     this.travels = command.run !== undefined || command.travels === true
     this.actsAsClient = command.actsAsClient === true
+    this.isBulkPop = command.isBulkPop === true
     this.subcommands = (command.subcommands ?? []).map((sub) => new CommandRow(sub, command.name, numbers))
     this.subrows = new Map(this.subcommands.map((sub) => [sub.name, sub]))
     this.summary = command.summary

@@ -150,6 +150,8 @@ export interface Command {
   readonly travels?: true
   /** Session rows: uses its keys as a client of this node does. Those requests are routed and confirmed, and not this one. */
   readonly actsAsClient?: true
+  /** A write that can return a whole collection. It must build its reply before its first change, so that a limit can abort it. */
+  readonly isBulkPop?: true
   readonly subcommands?: readonly Command[]
   /** One line in our own words; ends without a full stop. */
   readonly summary: string

@@ -17,18 +17,6 @@ const TOO_LONG_TO_REPEAT =
 
 /** For the lines around a value of the greatest length, and for room that is reserved and not used. */
 const MARGIN_BYTES = 65_536
-/** Writes that can return a whole collection. They build the reply before their first change, so they can still be stopped. */
-const BULK_POPS: ReadonlySet<string> = new Set([
-  'lpop',
-  'rpop',
-  'lmpop',
-  'blmpop',
-  'spop',
-  'zpopmin',
-  'zpopmax',
-  'zmpop',
-  'bzmpop',
-])
 
 export class ReplyLimit implements GrowthLimit {
   isRunning = false
@@ -48,7 +36,7 @@ export class ReplyLimit implements GrowthLimit {
   onExcess(neededLength: number): void {
     const call = this.#call
     const { args, budget, node, reply, row, session } = call
-    if (BULK_POPS.has(row.name)) return checkPoppedBytes(call, neededLength - session.replyStart)
+    if (row.isBulkPop) return checkPoppedBytes(call, neededLength - session.replyStart)
     if (!isStoppable(row, args)) return
     // What can be stored can be read, unless an operator has said otherwise.
     const valueBytesMax = Math.max(budget.limits.stringBytesMax, budget.limits.collectionBytesMax)

@@ -41,7 +41,7 @@ const NO_REPLICATION =
   'ERR a mesh does not take part in the replication of Redis: use hypercache import redis://HOST:PORT to follow a server, and hypercache export FILE or redis-cli --rdb FILE to leave'
 const NO_CONNECTIONS = 'ERR this command needs a connection of its own, over RESP'
 const FIRST_OPTION_OF_MIGRATE = 6
-/** A longer dump becomes the reply without a second buffer. */
+/** Dumps up to this size are copied into the reply. For larger ones, the reply takes over the buffer to halve peak memory. */
 const COPIED_BYTES_MAX = 2 ** 20
 
 const scratch = new ByteWriter()

@@ -258,6 +258,7 @@ const setRandomCommands: readonly Command[] = [
     keys: FIRST_KEY,
     group: 'set',
     effect: 'declared',
+    isBulkPop: true,
     run: spop,
     summary: 'Removes and returns random members',
     since: '1.0.0',

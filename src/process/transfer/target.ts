@@ -218,7 +218,7 @@ function restoreOf(name: Buffer | ByteRange, payload: Buffer | ByteRange, expiry
     : ['RESTORE', name, timeOf(expiryMs), payload, 'REPLACE', 'ABSTTL']
 }
 
-/** Reads one of these requests back. It may be beyond the limits of the request parser. Only RESTORE gives payload and expiry. */
+/** Decodes the key of an encoded request, with payload and expiry for RESTORE. The request may be too large for the RESP parser. */
 function keyOf(request: Buffer, database: number): DumpedKey {
   const words: Buffer[] = []
   for (let at = request.indexOf('$'); at < request.length; at = replyEnd(request, at))

@@ -82,7 +82,7 @@ export class UndeliveredPops {
     })
   }
 
-  /** The reply of a wait, for another attempt to deliver it. Its client may have it from now on, so nothing is put back any more. */
+  /** Returns a retained reply for redelivery. The peer is evidently alive, so none of its elements will be put back. */
   redeliver(peerId: string, number: number): Buffer | undefined {
     const pop = this.#retained.get(idOf(peerId, number))
     if (pop !== undefined) this.#take(peerId)
