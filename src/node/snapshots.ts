@@ -40,6 +40,11 @@ export const THIS_NODE = ''
 /** Each snapshot may hold one value of any size beyond its share of `bytesMax`, so a small node allows fewer at a time. */
 const COUNT_MAX = 4
 const NODE_BYTES_PER_SNAPSHOT = 512 * 2 ** 20
+/**
+ * A local reader scans in every event loop iteration, and a quorum write spans several iterations, so its steps must be short.
+ * A remote reader pays a round trip for each step, during which clients are served.
+ */
+const LOCAL_SCAN_KEYS = 512
 const TOO_MANY = 'too many snapshots are open on the primary: wait until another export has finished'
 const UNKNOWN =
   'the primary no longer has the snapshot: it has restarted, or the snapshot was not read in time'
@@ -108,7 +113,7 @@ export class Snapshots implements SnapshotHooks, SnapshotSource {
   read(id: number, readerId: string, offset: number): SnapshotChunk | string {
     const open = this.#open.get(id)
     if (open?.readerId !== readerId || open.offset !== offset) return UNKNOWN
-    const chunk = open.snapshot.read()
+    const chunk = readerId === THIS_NODE ? open.snapshot.read(LOCAL_SCAN_KEYS) : open.snapshot.read()
     if (typeof chunk === 'string' || chunk.isLast) this.close(id, readerId)
     else open.offset += chunk.bytes.length
     open.lastReadMs = this.#monotonicMs()

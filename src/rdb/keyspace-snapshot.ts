@@ -35,7 +35,7 @@ export interface SnapshotChunk {
   readonly isLast: boolean
 }
 
-/** One read scans this much at most, which takes a few milliseconds. A single value is never split. */
+/** One read scans this much at most. A single value is never split. */
 const SCAN_BYTES = 512 * 1024
 const SCAN_KEYS = 4096
 const KEYS_PER_INDEX_WALK = 256
@@ -89,9 +89,9 @@ export class KeyspaceSnapshot implements SnapshotHooks {
   }
 
   /** Returns the next chunk, or the error. */
-  read(): SnapshotChunk | string {
+  read(keysMax = SCAN_KEYS): SnapshotChunk | string {
     const output = this.#output
-    for (let keyCount = 0; this.#isScanning && keyCount < SCAN_KEYS && output.length < SCAN_BYTES; )
+    for (let keyCount = 0; this.#isScanning && keyCount < keysMax && output.length < SCAN_BYTES; )
       keyCount += this.#scan(SCAN_BYTES - output.length)
     if (this.error !== undefined) return this.error
     const bytes = output.take(CHUNK_BYTES_MAX)
