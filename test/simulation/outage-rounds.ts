@@ -24,6 +24,8 @@ const ROUNDS = 3
 const LAG_MS = 35
 /** By then the others have dialled a killed node again, and know that it has ended. */
 const REDIAL_MS = 110
+/** After the redial: the time to elect a successor, fence the old primary and resend its in-doubt writes. */
+const FAILOVER_MS = 200
 const NODES_MAX = 6
 /** With the directives SHORT_AGES, tombstones are purged by then. */
 const PURGE_MS = 200_000
@@ -185,7 +187,7 @@ export class OutageRounds {
       this.#note(isPowerLost ? 'power of' : 'kill', [number])
       mesh.wires.dropUnsent(mesh.world.lifeAt(mesh.addresses[number]!))
       mesh.crash(number, isPowerLost)
-      if (isDomino) yield this.#pick(0, REDIAL_MS, REDIAL_MS, REDIAL_MS) + rng.between(0, 40)
+      if (isDomino) yield this.#pick(0, REDIAL_MS, REDIAL_MS, REDIAL_MS) + rng.between(0, FAILOVER_MS)
     }
     this.#silence()
     mesh.isolate(mesh.addresses[victim]!, false)
