@@ -6,7 +6,7 @@ import { seeded } from '../support/seeded.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { Operation } from './history.ts'
-import { drawPlacement } from './run-configuration.ts'
+import type { PlacementMode } from './run-configuration.ts'
 
 const SIZE = 5
 const CLIENTS = 20
@@ -21,13 +21,17 @@ const RUNS = 4
 /** One wait for the next dial, and the join. */
 const FAILING_MS_MAX = 2000
 
-function failedAfterSplit(seed: number, splitMs: number): { failed: Operation[]; count: number } {
+function failedAfterSplit(
+  seed: number,
+  splitMs: number,
+  placement: PlacementMode,
+): { failed: Operation[]; count: number } {
   const mesh = new DataMesh({
     seed,
     size: SIZE,
     replicationFactor: 3,
     areDatagramsBlocked: false,
-    directivesOf: () => ({ placement: drawPlacement(seed) }),
+    directivesOf: () => ({ placement }),
   })
   const { addresses, wires, world } = mesh
   assert.ok(
@@ -68,11 +72,16 @@ function failedAfterSplit(seed: number, splitMs: number): { failed: Operation[];
 }
 
 for (const [name, splitMs] of [
-  ['a short split', 5000],
-  ['a split after which the smaller side was given up', 30_000],
+  ['a short partition', 5000],
+  ['a partition that evicted the minority', 30_000],
 ] as const) {
-  seeded(`after ${name} of five nodes has healed, clients of all of them are served`, [1], (seed) => {
-    const runs = Array.from({ length: RUNS }, (_, run) => failedAfterSplit(seed + run, splitMs))
+  // The minority has two of the three owners, so every node must refuse every key until it is back. Only that time is bounded.
+  seeded(`all nodes serve within two seconds after ${name} heals: together`, [1], (seed) => {
+    failedAfterSplit(seed, splitMs, 'auto')
+  })
+
+  seeded(`all nodes serve within two seconds after ${name} heals: spread`, [1], (seed) => {
+    const runs = Array.from({ length: RUNS }, (_, run) => failedAfterSplit(seed + run, splitMs, 'spread'))
     const failed = runs.flatMap((run) => run.failed)
     const count = runs.reduce((sum, run) => sum + run.count, 0)
     const share = failed.length / count
