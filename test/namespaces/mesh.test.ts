@@ -105,7 +105,10 @@ async function troubles(context: TestContext, scene: Scene): Promise<void> {
       const deaths = (await eventsAt(member)).filter((event) => /peer dead|member removed/.test(event))
       assert.deepEqual(deaths, [], member.name)
     }
-    assert.ok(workload.ledger.failedShare < FAILED_SHARE_MAX, `${workload.ledger.failedShare} failed`)
+    const { failedShare, failures } = workload.ledger
+    const summary = `${failedShare} failed: ${JSON.stringify([...failures])}`
+    context.diagnostic(summary)
+    assert.ok(failedShare < FAILED_SHARE_MAX, summary)
   })
 
   await context.test('one node that no longer hears another loses nothing', () =>

@@ -24,12 +24,14 @@ import {
 } from '../support/mesh-processes.ts'
 
 const LOOPS = 20
+/** Only a guard against hangs: under load, a node of five needs 20 s to fetch all slots on a busy machine. */
+const REJOIN_MS = 90_000
 
 async function restartAll(mesh: MeshProcesses): Promise<void> {
   for (const member of mesh.members) {
     assert.equal(await member.server.stop(), 0)
     await mesh.restart(member)
-    await mesh.formed(mesh.members.length)
+    await mesh.formed(mesh.members.length, REJOIN_MS)
   }
 }
 
@@ -191,7 +193,7 @@ test(
             ({ err }) => !/wait until it is/.test(err),
           )
           assert.equal(code, 0, err + out)
-          await mesh.formed(5)
+          await mesh.formed(5, REJOIN_MS)
         }
         const ownersCount = async () => (await get(asked, '/cluster/owners/counter')).owners.length
         await change(5)
