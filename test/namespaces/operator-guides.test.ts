@@ -1,6 +1,7 @@
 /* Runs the examples of the operator guides. */
 import test from 'node:test'
-import { PAGE_SETS, runPages } from './page-sets.ts'
+import { PAGE_SET_TIMEOUT_MS, PAGE_SETS, runPages } from './page-sets.ts'
 
-test('the examples in the operator guides work as written', (context) =>
-  runPages(context, PAGE_SETS.operators))
+test('the examples in the operator guides work as written', { timeout: PAGE_SET_TIMEOUT_MS }, (context) =>
+  runPages(context, PAGE_SETS.operators),
+)

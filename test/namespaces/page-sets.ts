@@ -2,15 +2,14 @@
  * Runs every command and program of a set of documentation pages, in network namespaces. The pages are split over several test
  * files, because together they exceed the time limit of one job on a slow machine. HYPERCACHE_PAGES=trouble/slow,nodes selects pages.
  */
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import type { Place } from '../support/mesh-processes.ts'
 import { hasRealRedis } from '../support/real-redis.ts'
-import { filesBelow } from '../tidy/source.ts'
+import { filesBelow, readText } from '../tidy/source.ts'
 import { namespacesFor } from './namespaces.ts'
-import { copyOfTree, PageRunner, ROOT, removeTree } from './page-runner.ts'
+import { copyOfTree, PageRunner, removeTree } from './page-runner.ts'
 
+export const PAGE_SET_TIMEOUT_MS = 1_200_000
 const MACHINES = 3
 const TROUBLESHOOTING = filesBelow('docs/run/trouble', '.md')
 export const PAGE_SETS = {
@@ -20,7 +19,6 @@ export const PAGE_SETS = {
 }
 const WANTED = (process.env.HYPERCACHE_PAGES ?? '').split(',')
 
-export const readPage = (file: string): string => readFileSync(join(ROOT, file), 'utf8')
 /** Pages without a node of their own ask the three nodes that `npm start` runs. */
 const START = /^(?:\$ )?(?:npm start|.*main\.js (?:start|mesh))\b/m
 /** After a fault another node may be the primary, or still be on its way back. So the next page gets a new mesh. */
@@ -37,7 +35,7 @@ export async function runPages(context: TestContext, files: readonly string[]): 
     const pages = files.filter((file) => WANTED.some((name) => file.includes(name)))
     let hasShared = false
     for (const file of pages) {
-      const isAlone = START.test(readPage(file))
+      const isAlone = START.test(readText(file))
       await context.test(file, async () => {
         if (!isAlone && !hasShared) await shared.start()
         hasShared ||= !isAlone
@@ -47,7 +45,7 @@ export async function runPages(context: TestContext, files: readonly string[]): 
         try {
           await runner.run(file)
         } finally {
-          if (isAlone || FAULT.test(readPage(file))) {
+          if (isAlone || FAULT.test(readText(file))) {
             hasShared &&= isAlone
             await runner.end()
           }

@@ -1,14 +1,15 @@
 /* Runs the examples of the README and the user guides. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { readText } from '../tidy/source.ts'
 import { blocksOf, REASONS } from './page-runner.ts'
-import { PAGE_SETS, readPage, runPages } from './page-sets.ts'
+import { PAGE_SET_TIMEOUT_MS, PAGE_SETS, runPages } from './page-sets.ts'
 
 const PAGES = Object.values(PAGE_SETS).flat()
 const NOT_RUN_MAX = 6
 
 test('few blocks are not run, and each says why', () => {
-  const skipped = PAGES.flatMap((file) => blocksOf(readPage(file))).filter(
+  const skipped = PAGES.flatMap((file) => blocksOf(readText(file))).filter(
     ({ notes }) => notes[0] === 'not-run',
   )
   for (const { notes, text } of skipped) assert.ok(Object.hasOwn(REASONS, notes[1] ?? ''), text)
@@ -16,5 +17,8 @@ test('few blocks are not run, and each says why', () => {
   assert.ok(commands.length <= NOT_RUN_MAX, `${commands.length} blocks of commands are not run`)
 })
 
-test('the examples in the README and the user guides work as written', (context) =>
-  runPages(context, PAGE_SETS.users))
+test(
+  'the examples in the README and the user guides work as written',
+  { timeout: PAGE_SET_TIMEOUT_MS },
+  (context) => runPages(context, PAGE_SETS.users),
+)

@@ -1,6 +1,9 @@
 /* Runs the examples of the troubleshooting guides. */
 import test from 'node:test'
-import { PAGE_SETS, runPages } from './page-sets.ts'
+import { PAGE_SET_TIMEOUT_MS, PAGE_SETS, runPages } from './page-sets.ts'
 
-test('the examples in the troubleshooting guides work as written', (context) =>
-  runPages(context, PAGE_SETS.troubleshooting))
+test(
+  'the examples in the troubleshooting guides work as written',
+  { timeout: PAGE_SET_TIMEOUT_MS },
+  (context) => runPages(context, PAGE_SETS.troubleshooting),
+)
