@@ -8,7 +8,7 @@ import { type Job, Queue, QueueEvents, Worker } from 'bullmq'
 
 const port = Number(process.env.REDIS_PORT ?? 6379)
 
-/** Stands for your mail server, which is sometimes busy. */
+/** Stands in for your mail server, which is sometimes busy. */
 async function sendMail(job: Job<{ to: string }>): Promise<string> {
   if (job.name === 'invoice' && job.attemptsMade === 0) throw new Error('the mail server is busy')
   return `sent to ${job.data.to} in attempt ${job.attemptsMade + 1}`

@@ -1,6 +1,6 @@
 /*
  * A mesh of three nodes inside this process, as a test would start it. One node is killed, and its keys are still there.
- * It needs no running mesh. In your own program, import from 'hypercache-mesh'.
+ * It needs no running mesh. In your application, import from 'hypercache-mesh'.
  *
  *   node --import tsx examples/embedded-mesh.ts
  */

@@ -1,5 +1,5 @@
 /**
- * Sessions of express, kept in the mesh: a visitor stays logged in whichever web server answers, and when one of them stops.
+ * Express sessions stored in the mesh: a visitor stays logged in whichever web server responds, and when one of them stops.
  *
  * Run `npm start` in one terminal, and in another: node --import tsx examples/express-sessions.ts
  */
@@ -27,7 +27,7 @@ async function startServer(redisPort: number) {
   app.use(session({ store: new RedisStore({ client }), secret, resave: false, saveUninitialized: false }))
 
   app.post('/login/:user', (request, response, next) => {
-    // A new session id, so that an id which somebody else knows is never logged in.
+    // Regenerate the session id to prevent session fixation.
     request.session.regenerate((error) => {
       if (error) return next(error)
       request.session.user = request.params.user
@@ -51,7 +51,7 @@ async function startServer(redisPort: number) {
   return { url, stop }
 }
 
-// Two web servers, as behind a load balancer. Each is connected to a node of its own.
+// Two web servers, as behind a load balancer. Each is connected to a different node.
 const port = Number(process.env.REDIS_PORT ?? 6379)
 const first = await startServer(port)
 const second = await startServer(port + 1)

@@ -1,8 +1,8 @@
 /**
  * The membership library alone, without a cache: five members on this machine find each other over UDP and TCP, lose one,
- * take it back, and leave.
+ * readmit it, and leave.
  *
- * It needs no running mesh. In your own program, import from 'hypercache-mesh/gossip'.
+ * It needs no running mesh. In your application, import from 'hypercache-mesh/gossip'.
  *
  *   node --import tsx examples/five-members.ts
  */
@@ -15,7 +15,7 @@ import {
 } from '../gossip/index.ts'
 
 const PATIENCE_MS = 60_000
-/** Shorter times than a real network needs, so that the example ends soon. */
+/** Shorter timeouts than a real network needs, so that the example runs quickly. */
 const QUICK = {
   swim: { probeIntervalMs: 300, pingTimeoutMs: 150, suspicionMult: 3, gossipIntervalMs: 50 },
   timings: { tickMs: 200, rebirthDelayMs: 200 },
@@ -28,7 +28,7 @@ function say(text: string): void {
 
 async function until(isTrue: () => boolean): Promise<void> {
   for (const endMs = performance.now() + PATIENCE_MS; !isTrue(); await sleep(50)) {
-    if (performance.now() > endMs) throw new Error('the members take too long')
+    if (performance.now() > endMs) throw new Error('timed out waiting for the members')
   }
 }
 
@@ -40,7 +40,7 @@ function start(id: string, seeds: string[], port = 0, onEvent = (_: GossipEvent)
   return startMembership({ id, cluster, host: '127.0.0.1', port, seeds, sink, onEvent, ...QUICK })
 }
 
-/** Each member sees all others up. `birth` tells a member that was started again from its former process. */
+/** Every member sees all others as up. The generation distinguishes a restarted member from its previous process. */
 function areAllUp(members: readonly RunningMembership[]): boolean {
   const selves = members.map(({ membership }) => membership.self)
   return members.every(({ membership }) => {
@@ -49,7 +49,7 @@ function areAllUp(members: readonly RunningMembership[]): boolean {
   })
 }
 
-/** What ada has noticed of eve's end. */
+/** The events that ada received about eve's failure. */
 const noticed = new Set<string>()
 function watchEve(event: GossipEvent): void {
   const id = 'member' in event ? event.member.id : 'id' in event ? event.id : undefined
@@ -59,23 +59,23 @@ function watchEve(event: GossipEvent): void {
 }
 
 const ada = await start('ada', [], 0, watchEve)
-say(`ada listens on ${ada.address} and founds the mesh`)
+say(`ada listens on ${ada.address} and bootstraps the mesh`)
 const members = [ada]
 for (const id of ['bob', 'cy', 'dee', 'eve']) {
   const member = await start(id, [ada.address])
   members.push(member)
-  say(`${id} listens on ${member.address} and asks ada`)
+  say(`${id} listens on ${member.address} and joins through ada`)
 }
 await until(() => areAllUp(members))
 say(`all 5 are up; the leader is ${ada.membership.snapshot().leader}`)
 
 const eve = members.pop()!
 await eve.close()
-say('eve stops without a goodbye')
+say('eve stops without notifying the others')
 await until(() => noticed.has('peer_dead'))
 
 members.push(await start('eve', [ada.address], Number(eve.address.split(':')[1])))
-say('eve is started again at the same address')
+say('eve is restarted at the same address')
 await until(() => areAllUp(members))
 say('all 5 are up again')
 

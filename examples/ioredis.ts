@@ -17,7 +17,7 @@ interface User {
   name: string
 }
 
-/** Stands for your database. */
+/** Stands in for your database. */
 async function readFromDatabase(id: number): Promise<User> {
   await sleep(200)
   return { id, name: 'Ada' }

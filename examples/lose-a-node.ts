@@ -2,7 +2,7 @@
  * Lose a node and watch: a client writes and reads 100 orders a second while one node of three is killed.
  *
  * Run `npm start` in one terminal, and in another: node --import tsx examples/lose-a-node.ts
- * The first terminal shows what the nodes do. There, the killed node is started again after a moment. While it takes back
+ * The first terminal shows what the nodes do. There, the killed node is restarted after a moment. While it recovers
  * its keys, some orders wait a second time.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -19,7 +19,7 @@ let done = 0
 let slowestMs = 0
 const errors: string[] = []
 
-/** After a TIMEOUT nobody knows whether a write was run. A SET can be repeated safely; an INCR might count twice. */
+/** After a TIMEOUT the outcome of a write is unknown. A SET can be retried safely; an INCR might count twice. */
 async function withRetries<T>(command: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
@@ -40,7 +40,7 @@ async function placeOrder(key: string): Promise<void> {
   slowestMs = Math.max(slowestMs, performance.now() - startMs)
 }
 
-/** Ends the process of a node as a crash does: without a word to clients or to other nodes. */
+/** Kills a node's process to simulate a crash: neither clients nor peers are notified. */
 async function killNode(): Promise<void> {
   const node = cache.nodes('master').at(-1)!
   const pid = Number(/process_id:(\d+)/.exec(await node.info('server'))![1])
@@ -54,7 +54,7 @@ const timer = setInterval(() => orders.push(placeOrder(`order:${orders.length}`)
 for (let second = 1; second <= SECONDS; second++) {
   await sleep(1000)
   console.log(`second ${second}: ${done} orders written and read, the slowest in ${slowestMs.toFixed(0)} ms`)
-  if (errors.length > 0) console.log(`  errors: ${errors.length}, each tried again: ${errors[0]}`)
+  if (errors.length > 0) console.log(`  errors: ${errors.length}, each retried: ${errors[0]}`)
   done = slowestMs = errors.length = 0
   if (second === KILL_AFTER) await killNode()
 }
@@ -63,5 +63,5 @@ clearInterval(timer)
 await Promise.all(orders)
 const values = await Promise.all(orders.map((_, i) => withRetries(() => cache.get(`order:${i}`))))
 const kept = values.filter((value) => value === 'paid').length
-console.log(`${orders.length} orders were written, ${kept} are there`)
+console.log(`${orders.length} orders were written, ${kept} are present`)
 await cache.quit()

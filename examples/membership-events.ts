@@ -1,12 +1,12 @@
 /*
- * An embedded node reports what it sees of the other members: one joins, one leaves, one fails.
- * It needs no running mesh. In your own program, import from 'hypercache-mesh'.
+ * An embedded node reports membership events: one member joins, one leaves, one fails.
+ * It needs no running mesh. In your application, import from 'hypercache-mesh'.
  *
  *   node --import tsx examples/membership-events.ts
  */
 import { type MembershipMessage, startMesh } from '../src/index.ts'
 
-// Shorter times than a real network needs, so that the example ends soon.
+// Shorter timeouts than a real network needs, so that the example runs quickly.
 const mesh = await startMesh({ heartbeatInterval: 200, suspectTimeout: 300, deadTimeout: 1000 })
 const [first, , third] = mesh.nodes
 

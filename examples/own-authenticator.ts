@@ -1,16 +1,16 @@
 /*
- * An authenticator of your own: it decides about passwords and tokens that no user has, and names the user that the client becomes.
- * It needs no running mesh. In your own program, import from 'hypercache-mesh'.
+ * A custom authenticator: it validates passwords and tokens that match no ACL user, and returns the user to log the client in as.
+ * It needs no running mesh. In your application, import from 'hypercache-mesh'.
  *
  *   node --import tsx examples/own-authenticator.ts
  */
 import { type Authenticator, createClient, startNode } from '../src/index.ts'
 
-/** In place of your directory, or of a library that verifies JSON web tokens. */
+/** Stands in for your user directory, or for a library that verifies JSON web tokens. */
 const sessions = new Map([['ticket-of-ada', 'reader']])
 const authenticate: Authenticator = async ({ password }) => sessions.get(password)
 
-// These users have no password, so only the authenticator lets anybody in.
+// These users have no password, so only the authenticator can log them in.
 const node = await startNode({
   authenticate,
   user: 'default off\nreader on ~* +@read +@connection +cluster +mesh',

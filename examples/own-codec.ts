@@ -1,6 +1,6 @@
 /*
- * A codec of your own for the SDK: this one compresses JSON.
- * It needs no running mesh. In your own program, import from 'hypercache-mesh'.
+ * A custom codec for the SDK: this one compresses JSON.
+ * It needs no running mesh. In your application, import from 'hypercache-mesh'.
  *
  *   node --import tsx examples/own-codec.ts
  */
@@ -21,7 +21,7 @@ await cache.set('cities', cities)
 console.log(`${JSON.stringify(cities).length} bytes are stored as ${await cache.call(['STRLEN', 'cities'])}`)
 console.log(`cities read: ${(await cache.get<string[]>('cities'))?.length}`)
 
-// Each call may name another codec.
+// Each call may specify a different codec.
 await cache.set('greeting', 'hello', { codec: 'text' })
 await cache.get('greeting').catch((error: Error) => console.log(error.message))
 

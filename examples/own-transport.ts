@@ -1,6 +1,6 @@
 /*
- * A transport of your own: three embedded nodes talk through memory, and open no bus port.
- * It needs no running mesh. In your own program, import from 'hypercache-mesh'.
+ * A custom transport: three embedded nodes communicate in memory, and open no bus port.
+ * It needs no running mesh. In your application, import from 'hypercache-mesh'.
  *
  *   node --import tsx examples/own-transport.ts
  */

@@ -8,7 +8,7 @@ import { Redis } from 'ioredis'
 
 const port = Number(process.env.REDIS_PORT ?? 6379)
 
-// The publisher has a connection of its own: with RESP2, a connection that has subscribed can send no other commands.
+// The publisher has its own connection: with RESP2, a connection that has subscribed can send no other commands.
 const publisher = new Redis({ port })
 const subscribers = [port, port + 1, port + 2].map((port) => new Redis({ port }))
 for (const client of [publisher, ...subscribers]) {
@@ -17,7 +17,7 @@ for (const client of [publisher, ...subscribers]) {
 
 for (const subscriber of subscribers) {
   subscriber.on('message', (channel, message) => {
-    console.log(`  subscriber at ${subscriber.options.port} hears on ${channel}: ${message}`)
+    console.log(`  subscriber at ${subscriber.options.port} received on ${channel}: ${message}`)
   })
   await subscriber.subscribe('news')
 }

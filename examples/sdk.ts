@@ -1,5 +1,5 @@
 /**
- * The client of this package: JSON values, one database query for many callers, and what a failed write says.
+ * The SDK: JSON values, one database query for many callers, and the outcome of a failed write.
  *
  * Run `npm start` in one terminal, and in another: node --import tsx examples/sdk.ts
  */
@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { CacheError, createClient } from '../src/client/index.ts'
 
 const seeds = [`127.0.0.1:${process.env.REDIS_PORT ?? 6379}`]
-// Two clients stand for two servers of your application.
+// Two clients represent two servers of your application.
 const [cache, other] = await Promise.all([createClient({ seeds }), createClient({ seeds })])
 console.log(`nodes: ${cache.nodes().length}`)
 

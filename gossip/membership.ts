@@ -277,7 +277,7 @@ export class Membership {
     { birth, isWritten, meshId }: { meshId: number; isWritten: boolean; birth: number },
     former: Pick<MeshState, 'removals' | 'settings'>,
   ): void {
-    if (this.#phase !== 'new') throw new Error('a mesh is restored before the start')
+    if (this.#phase !== 'new') throw new Error('restore must be called before start')
     const nowMs = this.#ports.monotonicMs()
     this.#mesh.enter(meshId, nowMs)
     this.#mesh.onHeard({ meshId, stage: isWritten ? 'written' : 'member' }, nowMs)

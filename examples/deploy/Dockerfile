@@ -1,4 +1,4 @@
-# One node. Build it in the top folder of the repository:
+# One node. Build it in the root of the repository:
 #   docker build -f examples/deploy/Dockerfile -t hypercache-mesh:0.1.0 .
 
 ARG BASE=node:24-bookworm-slim
@@ -15,7 +15,7 @@ RUN npm install --global --ignore-scripts --prefix /installed ./hypercache-mesh-
 
 FROM $BASE
 COPY --from=build /installed /usr/local
-# Saves bytecode for this Node.js, with which a node starts sooner.
+# Saves bytecode for this Node.js, so that a node starts faster.
 RUN hypercache compile
 # Less memory and faster reads: docs/run/limits.md
 ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.arena_max=1:glibc.malloc.mmap_threshold=131072
@@ -23,7 +23,7 @@ ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.arena_max=1:glibc.malloc.
 RUN install -d -o 1000 -g 1000 /data
 # The user "node", by number, so that Kubernetes can see that it is not root.
 USER 1000:1000
-# Clients, HTTP, both with TLS if it is set up, other nodes.
+# Ports: clients, HTTP, their TLS variants if configured, and the cluster bus.
 EXPOSE 6379 8379 6380 8380 16379 16379/udp
 HEALTHCHECK --interval=10s --timeout=5s --start-period=120s \
   CMD ["node", "-e", "http.get('http://127.0.0.1:8379/readyz', (r) => process.exit(r.statusCode === 200 ? 0 : 1))"]

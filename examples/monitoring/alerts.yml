@@ -14,7 +14,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The node has not found its mesh, or reaches no quorum.
+          summary: The node has not found its mesh, or cannot reach a quorum.
           runbook: docs/run/trouble/clusterdown.md
       - alert: HyperCachePeerUnreachable
         expr: hypercache_dist_nodes{state="alive"} < ignoring (state) hypercache_dist_nodes{state="known"}
@@ -28,7 +28,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The mesh has fewer nodes than a key should have copies.
+          summary: The mesh has fewer nodes than the replication factor.
           runbook: docs/run/trouble/node-removed.md
       - alert: HyperCacheSlotsNotServed
         expr: hypercache_dist_slots{state="unsettled"} > 0
@@ -77,7 +77,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: One request in a hundred takes longer than 100 ms.
+          summary: The p99 latency is above 100 ms.
           runbook: docs/run/trouble/slow.md
       - alert: HyperCacheEventLoopLags
         expr: avg_over_time(hypercache_dist_event_loop_lag_seconds[2m]) > 0.1
@@ -91,19 +91,19 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Work is delayed, refused or dropped because something is full.
+          summary: Work is delayed, refused or dropped because a resource limit was reached.
           runbook: docs/run/limits.md
       - alert: HyperCacheTombstonesDropped
         expr: increase(hypercache_dist_tombstones_gone_total{result="dropped"}[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: More keys were deleted than the node can remember.
+          summary: Tombstones were purged early because too many keys were deleted.
           runbook: docs/run/limits.md
       - alert: HyperCacheCopyMissing
         expr: increase(hypercache_dist_entries_oversized_total[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: A collection is too long to be sent to another owner.
+          summary: A collection is too large to be sent to another owner.
           runbook: docs/run/limits.md
       - alert: HyperCacheClockSkew
         expr: abs(hypercache_dist_clock_skew_seconds) > 1
@@ -123,14 +123,14 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The new certificate cannot be used, so the old one stays.
+          summary: The new certificate cannot be used, so the old one is still in use.
           runbook: docs/run/tls.md
       - alert: HyperCacheDiskTrouble
         expr: hypercache_dist_disk_trouble == 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The disk is nearly full, has damaged files, or takes no snapshot.
+          summary: The disk is nearly full, has corrupt files, or a snapshot has failed.
           runbook: docs/run/disk.md
       - alert: HyperCacheDiskSlow
         expr: rate(hypercache_dist_disk_sync_seconds_total[2m]) / ignoring (event) rate(hypercache_dist_disk_events_total{event="sync"}[2m]) > 0.1
@@ -143,11 +143,11 @@ groups:
         expr: hypercache_dist_scrub_unresolved_keys > 0
         labels: { severity: critical }
         annotations:
-          summary: Copies of a key have different values, and the scrub may not repair them by itself.
+          summary: Copies of a key have different values, and the scrub cannot repair them automatically.
           runbook: docs/run/trouble/corrupt-copy.md
       - alert: HyperCacheCorruptCopyReplaced
         expr: increase(hypercache_dist_scrub_mismatches_total{result="replica-replaced"}[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: The scrub has replaced a corrupt replica. The log of this node says where it was.
+          summary: The scrub has replaced a corrupt replica. See this node's log for its location.
           runbook: docs/run/trouble/corrupt-copy.md

@@ -1,7 +1,7 @@
 // tracing.mjs: sends the spans of a node to the collector in OTEL_EXPORTER_OTLP_ENDPOINT.
 import { isMainThread } from 'node:worker_threads'
 
-// Node.js runs this file in each thread. Only the main thread makes spans.
+// Node.js runs this file in each thread. Only the main thread creates spans.
 if (isMainThread) {
   // The default detector `process` would send the command line, with any password in it.
   process.env.OTEL_NODE_RESOURCE_DETECTORS = 'env,host'

@@ -57,9 +57,9 @@ export function monitorProblem(config: MonitorConfig): string | undefined {
   if (config.crossDcPauseMs <= config.crossDcHeartbeatMs)
     return 'crossDcPauseMs must be above crossDcHeartbeatMs'
   if (!Number.isSafeInteger(config.sampleCount) || config.sampleCount < 0)
-    return 'sampleCount must be a whole number from 0'
+    return 'sampleCount must be an integer of at least 0'
   if (!Number.isSafeInteger(config.peersCountMax) || config.peersCountMax < 1)
-    return 'peersCountMax must be a whole number from 1'
+    return 'peersCountMax must be an integer of at least 1'
   return undefined
 }
 

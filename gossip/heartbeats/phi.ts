@@ -34,7 +34,7 @@ const FIRST_DEVIATION_SHARE = 0.25
 export function phiProblem(config: PhiConfig): string | undefined {
   if (!(config.threshold > 0)) return 'threshold must be above 0'
   if (!Number.isSafeInteger(config.samplesCountMax) || config.samplesCountMax < 1)
-    return 'samplesCountMax must be a whole number from 1'
+    return 'samplesCountMax must be an integer of at least 1'
   if (!(config.stdDeviationMsMin > 0)) return 'stdDeviationMsMin must be above 0'
   if (!(config.acceptablePauseMs >= 0)) return 'acceptablePauseMs must not be below 0'
   if (!(config.firstEstimateMs > 0)) return 'firstEstimateMs must be above 0'

@@ -31,13 +31,13 @@ const ROLE_WEIGHT_MAX = 1_000_000
 const ROLE_WEIGHTS_COUNT_MAX = 64
 
 const A_DURATION = 'a duration such as 20s, 500ms or 2m, or a number of milliseconds, at most a day'
-const A_COUNT = `a whole number from 1 to ${QUORUM_SIZE_MAX}`
+const A_COUNT = `an integer from 1 to ${QUORUM_SIZE_MAX}`
 
 export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'active-strategy',
     expects: `one of ${STRATEGY_NAMES.join(', ')}`,
-    summary: 'The strategy that decides which side of a split survives.',
+    summary: 'The strategy that decides which side of a partition survives.',
     read: (value) => into('strategy', typeof value === 'string' ? findStrategy(value)?.name : undefined),
   },
   {
@@ -58,12 +58,12 @@ export const OPTIONS: readonly OptionRow[] = [
     name: 'down-all-when-unstable',
     expects: `on, off, or ${A_DURATION}`,
     summary:
-      'All go down when reachability is still changing this long after stable-after; on: 3/4 of stable-after, at least 4 s.',
+      'Down all members when reachability is still changing this long after stable-after; on: 3/4 of stable-after, at least 4 s.',
     read: (value) => into('downAllWhenUnstableMs', unstableLimitOf(value)),
   },
   {
     name: 'role',
-    expects: 'the name of a role, or nothing for all',
+    expects: 'the name of a role, or empty for all',
     summary: 'Only members with this role are counted.',
     read: (value) => (value === '' ? {} : into('role', isRole(value) ? (value as string) : undefined)),
   },
@@ -71,7 +71,7 @@ export const OPTIONS: readonly OptionRow[] = [
     name: 'quorum-size',
     expects: A_COUNT,
     summary:
-      'The fewest members a side needs to survive; more than half of the largest size the mesh will have.',
+      'The minimum number of members a side needs to survive; more than half of the largest size the mesh will have.',
     read: (value) => into('quorumSize', wholeOf(value, 1, QUORUM_SIZE_MAX)),
   },
   {
@@ -89,7 +89,7 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'down-all-if-less-than',
     expects: A_COUNT,
-    summary: 'A side of the referee that is smaller than this goes down too.',
+    summary: "The referee's side also goes down if it has fewer members than this.",
     read: (value) => into('downAllIfLessThan', wholeOf(value, 1, QUORUM_SIZE_MAX)),
   },
   {
@@ -100,14 +100,14 @@ export const OPTIONS: readonly OptionRow[] = [
   },
   {
     name: 'min-weight',
-    expects: 'a whole number from 1 up',
-    summary: 'The least weight a side needs to survive; more than half of the total.',
+    expects: 'an integer of at least 1',
+    summary: 'The minimum weight a side needs to survive; more than half of the total.',
     read: (value) => into('minWeight', wholeOf(value, 1, ROLE_WEIGHT_MAX * QUORUM_SIZE_MAX)),
   },
   {
     name: 'acquire-lease-delay-for-minority',
     expects: A_DURATION,
-    summary: 'How long the smaller side waits before it asks for the lease.',
+    summary: 'How long the smaller side waits before it requests the lease.',
     read: (value) => into('minorityDelayMs', durationOf(value)),
   },
   {
@@ -145,7 +145,7 @@ export function parseSplitBrain(options: SplitBrainOptions): ParsedSettings {
   for (const [name, value] of Object.entries(options)) {
     const row = OPTIONS.find((one) => one.name === name)
     const read = row?.read(value)
-    if (row === undefined) errors.push(`${name}: unknown option; known are ${optionNames()}`)
+    if (row === undefined) errors.push(`${name}: unknown option; valid options are ${optionNames()}`)
     else if (read === undefined) errors.push(`${name}: expected ${row.expects}, got ${show(value)}`)
     else settings = { ...settings, ...read }
   }
@@ -161,17 +161,17 @@ function mismatches(settings: SplitBrainSettings, options: SplitBrainOptions): r
   for (const name of Object.keys(options)) {
     if (COMMON.includes(name) || row.options.some((one) => one === name)) continue
     const owners = STRATEGIES.filter((one) => one.options.some((option) => option === name))
-    errors.push(`${name}: belongs to ${owners.map((one) => one.name).join(', ')}, not to ${strategy}`)
+    errors.push(`${name}: applies to ${owners.map((one) => one.name).join(', ')}, not to ${strategy}`)
   }
   for (const name of row.required) {
     const hasDefault = name === 'quorum-size' && compat === 'atomr'
-    if (options[name] === undefined && !hasDefault) errors.push(`${name}: ${strategy} needs it`)
+    if (options[name] === undefined && !hasDefault) errors.push(`${name}: required by ${strategy}`)
   }
   if (compat === 'atomr' && settings.role !== undefined) {
     errors.push("role: atomr's rules count members of every role")
   }
   if (compat === 'pekko' && settings.isLeaseAcquired !== undefined) {
-    errors.push("lease-acquired: only atomr's rules have it; Pekko's ask the lease")
+    errors.push("lease-acquired: applies only to atomr's rules; Pekko's rules acquire a real lease")
   }
   const way = (settings.stableAfterMs ?? 0) + settings.minorityDelayMs + settings.leaseAnswerMsMax
   if (strategy === 'lease-majority' && settings.leaseTtlMs <= way) {

@@ -27,7 +27,7 @@ export function decide(view: PartitionView, settings: SplitBrainSettings): Decis
   const outcome = strategy.decide(partition, settings)
   const ids = idsFor(partition, outcome.action, strategy, settings)
   if (ids === undefined) {
-    const reason = 'some members are still indirectly connected after the others were left out'
+    const reason = 'some members are still indirectly connected after the others were excluded'
     return { action: 'down-all', ids: selectIds(partition, () => true), reason }
   }
   return decisionOf(outcome, (action) =>

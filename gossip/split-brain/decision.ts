@@ -53,5 +53,5 @@ export const downAll = (reason: string): Outcome => ({ action: 'down-all', reaso
 export const downSelf = (reason: string): Outcome => ({ action: 'down-self', reason })
 export const downIndirectlyConnected = (): Outcome => ({
   action: 'down-indirectly-connected',
-  reason: 'some members are unreachable for some and reachable for others',
+  reason: 'some members are reachable from only part of the mesh',
 })

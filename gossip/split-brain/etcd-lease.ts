@@ -57,7 +57,7 @@ export class EtcdLease implements LeasePort {
   constructor(options: EtcdLeaseOptions) {
     const { endpoints } = options
     if (endpoints.length === 0 || endpoints.length > ENDPOINTS_COUNT_MAX) {
-      throw new Error(`1 to ${ENDPOINTS_COUNT_MAX} endpoints, not ${endpoints.length}`)
+      throw new Error(`expected 1 to ${ENDPOINTS_COUNT_MAX} endpoints, got ${endpoints.length}`)
     }
     this.counters = { requests: 0, requestsFailed: 0, granted: 0, denied: 0 }
     this.queue = Promise.resolve()

@@ -34,13 +34,13 @@ export function explain(
     ...(settings.compat === 'atomr' ? atomrCounts(view, settings) : pekkoCounts(view, self, settings)),
   ]
   if (!isSplit(view, settings)) {
-    lines.push('Decision: nothing to decide, all members that count are reachable.')
+    lines.push('Decision: nothing to decide, all counted members are reachable.')
     return lines.join('\n')
   }
   const decision = decideAsHeard(view, settings)
   lines.push(...decisionLines(decision))
   if (settings.compat === 'pekko' && hangsOnUnheard(view, self, settings, decision)) {
-    lines.push(`Waits for: ${listed(unheardIn(view, self))}, reachable, whose view has not arrived yet.`)
+    lines.push(`Waiting for: ${listed(unheardIn(view, self))}, reachable, whose view has not arrived yet.`)
   }
   if (deadlines !== undefined) lines.push(...timeLines(deadlines, nowMs))
   return lines.join('\n')
@@ -58,7 +58,7 @@ function pekkoCounts(view: PartitionView, self: ViewedMember, settings: SplitBra
     else if (partition.unreachable.has(member.id)) there.push(nameOf(member, settings))
     else here.push(nameOf(member, settings))
   }
-  const scope = `data centre ${dc}${settings.role === undefined ? '' : `, role ${settings.role}`}`
+  const scope = `data center ${dc}${settings.role === undefined ? '' : `, role ${settings.role}`}`
   return [
     `Seen by ${view.selfId}, which counts ${here.length + there.length} members of ${scope}.`,
     `Reachable (${here.length}): ${listed(here)}`,
@@ -70,7 +70,7 @@ function pekkoCounts(view: PartitionView, self: ViewedMember, settings: SplitBra
 
 function whyNotCounted(member: ViewedMember, dc: string, role: string | undefined): string | undefined {
   const own = memberDc(member)
-  if (own !== dc) return `data centre ${own}`
+  if (own !== dc) return `data center ${own}`
   if (isCounted(member, role, AS_KNOWN)) return undefined
   const isOutOfReach = member.isReachable ? '' : ', unreachable'
   return isCounted(member, undefined, AS_KNOWN) ? `without role ${role}` : member.status + isOutOfReach
@@ -100,10 +100,10 @@ function decisionLines(decision: Decision): string[] {
   const { action, ids, reason, lease } = decision
   const down = ids.length === 0 ? 'no member goes down' : `${ids.length} go down: ${listed(ids)}`
   if (lease === undefined) return [`Decision: ${action}, ${down}.`, `Why: ${reason}.`]
-  const wait = lease.delayMs === 0 ? 'at once' : `after ${seconds(lease.delayMs)}`
+  const wait = lease.delayMs === 0 ? 'immediately' : `after ${seconds(lease.delayMs)}`
   const { denied } = lease
   return [
-    `Decision: ask for the lease ${wait}; if granted ${action}, ${down}.`,
+    `Decision: request the lease ${wait}; if granted ${action}, ${down}.`,
     `If denied: ${denied.action}, ${denied.ids.length} go down: ${listed(denied.ids)}.`,
     `Why: ${reason}.`,
   ]
@@ -115,13 +115,15 @@ function timeLines({ decidesAtMs, downsAllAtMs }: Deadlines, nowMs: number): str
     const leftMs = decidesAtMs - nowMs
     lines.push(
       leftMs > 0
-        ? `Time: the decision is due in ${seconds(leftMs)}, unless something changes before.`
+        ? `Time: the decision is due in ${seconds(leftMs)}, unless something changes first.`
         : 'Time: the decision is due.',
     )
   }
   if (downsAllAtMs !== undefined) {
     const leftMs = Math.max(0, downsAllAtMs - nowMs)
-    lines.push(`Unstable limit: all members go down if the split is still undecided in ${seconds(leftMs)}.`)
+    lines.push(
+      `Instability limit: all members go down if the partition is still undecided in ${seconds(leftMs)}.`,
+    )
   }
   return lines
 }

@@ -139,7 +139,7 @@ export class SplitBrainResolver {
     const { settings, watch } = this
     if (settings.strategy !== 'none' && watch.isRestlessTooLong(nowMs, settings)) {
       this.counters.unstableDecisions++
-      const reason = `after ${watch.restlessCount} changes of reachability the split stayed unstable`
+      const reason = `the partition was still unstable after ${watch.restlessCount} reachability changes`
       return this.hand(view, decideDownAll(view, settings, reason), nowMs)
     }
     if (!shouldAct || !watch.isDue(nowMs, settings)) return undefined

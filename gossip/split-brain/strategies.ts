@@ -91,7 +91,7 @@ export const STRATEGIES: readonly StrategyRow[] = [
   },
   {
     name: 'lease-majority',
-    summary: 'The side that gets an external lease survives; the smaller side asks later.',
+    summary: 'The side that gets an external lease survives; the smaller side requests it later.',
     options: [
       'role',
       'acquire-lease-delay-for-minority',
@@ -106,7 +106,7 @@ export const STRATEGIES: readonly StrategyRow[] = [
   },
   {
     name: 'role-weighted-quorum',
-    summary: 'A side whose members have at least min-weight by their roles survives.',
+    summary: 'A side survives if the role weights of its members add up to at least min-weight.',
     options: ['role', 'role-weights', 'min-weight'],
     required: ['role-weights', 'min-weight'],
     decide: roleWeightedQuorum,
@@ -114,7 +114,7 @@ export const STRATEGIES: readonly StrategyRow[] = [
   },
   {
     name: 'down-all',
-    summary: 'On any split all members go down.',
+    summary: 'On any partition all members go down.',
     options: [],
     required: [],
     decide: downEveryone,
@@ -122,7 +122,7 @@ export const STRATEGIES: readonly StrategyRow[] = [
   },
   {
     name: 'none',
-    summary: 'Nothing is decided here; both sides survive.',
+    summary: 'No decision is made; both sides survive.',
     options: [],
     required: [],
     decide: leaveAsItIs,
@@ -170,7 +170,7 @@ function majority(
   if (here > there) return downUnreachable(`the majority is on this side: ${count}`)
   if (here < there) return downReachable(`the majority is on the other side: ${count}`)
   const lowest = firstMember(partition, compareByAddress, assumedHere, assumedThere)
-  if (lowest === undefined) return downReachable('no member is left that counts')
+  if (lowest === undefined) return downReachable('no counted member is left')
   return partition.unreachable.has(lowest.id)
     ? downReachable(`a tie, and ${lowest.address}, the lowest address, is on the other side: ${count}`)
     : downUnreachable(`a tie, and ${lowest.address}, the lowest address, is on this side: ${count}`)
@@ -309,7 +309,7 @@ function keepOldest(partition: Partition, settings: SplitBrainSettings): Outcome
   // The other side may know a later act of the leader: there a leaving oldest may be exiting already, and joining members
   // may change whether the oldest is alone.
   const heir = firstMember(partition, compareByAge, AT_LEAST)
-  if (heir === undefined) return downAll(`${known.reason}, but all members that count are leaving`)
+  if (heir === undefined) return downAll(`${known.reason}, but all counted members are leaving`)
   const counts = tally(partition, { countsJoining: downIfAlone, countsLeaving: false })
   const worstCase = sideOfOldest(partition, heir, counts, downIfAlone)
   if (worstCase.action === 'down-unreachable') return known

@@ -63,31 +63,31 @@ export const SWIM_CONFIG_ROWS: readonly SwimConfigRow[] = [
     'probeIntervalMs',
     [1000, 5000, 1000],
     [10, DAY_MS],
-    'One member is probed per interval, each once per round; a poor local health score s stretches it to interval x (s + 1).',
+    'One member is probed per interval, each once per round; a poor local health score s scales it to interval x (s + 1).',
   ),
   row(
     'pingTimeoutMs',
     [500, 3000, 200],
     [5, DAY_MS],
-    'Timeout of a direct ping: above the 99th percentile of the round trip, below the probe interval. Never stretched.',
+    'Timeout of a direct ping: above the 99th percentile of the round trip, below the probe interval. Never scaled.',
   ),
   row(
     'probeTimeoutMs',
     [0, 0, 0],
     [0, DAY_MS],
-    'A member whose probe is unanswered for this long becomes suspect; 0: the probe interval. Stretched by the health score like it.',
+    'A member whose probe is unanswered for this long becomes suspect; 0: the probe interval. Also scaled by the health score.',
   ),
   row(
     'crossDcProbeIntervalMs',
     [CROSS_DC_DEFAULTS.heartbeatMs, 15_000, CROSS_DC_DEFAULTS.heartbeatMs],
     [0, DAY_MS],
-    'Probe interval for members of other data centres; never shorter than the normal one.',
+    'Probe interval for members of other data centers; never shorter than the normal one.',
   ),
   row(
     'relayCount',
     [3, 3, 1],
     [0, 16],
-    'Members asked to ping for us after a silent ping (SWIM 3.1); a stream ping goes out beside them.',
+    'Number of members that ping indirectly after a direct ping times out (SWIM 3.1); a TCP ping is sent in parallel.',
   ),
   row(
     'suspicionMult',
@@ -136,13 +136,13 @@ export const SWIM_CONFIG_ROWS: readonly SwimConfigRow[] = [
     'gossipBytes',
     [1200, 1200, 1200],
     [600, 1400],
-    'Broadcasts in one gossip datagram; the rest of the 1400 bytes is for header and seal.',
+    'Broadcasts in one gossip datagram; the rest of the 1400 bytes is for the header and encryption overhead.',
   ),
   row(
     'pushPullIntervalMs',
     [30_000, 60_000, 15_000],
     [100, DAY_MS],
-    'Digests are compared with a random member; without news, above 32 members, every ceil(log2 n - log2 32) + 1 times.',
+    'Digests are compared with a random member; when nothing changes, above 32 members, every ceil(log2 n - log2 32) + 1 times.',
   ),
   row(
     'joinRetryMs',
@@ -178,13 +178,13 @@ export const SWIM_CONFIG_ROWS: readonly SwimConfigRow[] = [
     'evictAfterMs',
     [0, 0, 0],
     [0, DAY_MS * 365],
-    'Members that died or left are forgotten after this; 0: only when the embedder says so.',
+    'Members that died or left are forgotten after this; 0: only when the embedder removes them.',
   ),
   row(
     'membersMax',
     [16_384, 16_384, 16_384],
     [1, 1_000_000],
-    'Members listed, this one included; more are refused.',
+    'Maximum number of members, including this one; more are refused.',
   ),
   row(
     'departedMax',
@@ -209,7 +209,7 @@ export const SWIM_CONFIG_ROWS: readonly SwimConfigRow[] = [
     'syncAnswersPerSecond',
     [128, 128, 128],
     [1, 1_000_000],
-    'Replies to differing digests at a time; a member without a reply asks again later.',
+    'Maximum concurrent replies to mismatched digests; a member that gets no reply retries later.',
   ),
 ]
 
@@ -229,7 +229,7 @@ export function problemsOf(config: SwimConfig): string[] {
   for (const { name, min, max } of SWIM_CONFIG_ROWS) {
     const value = config[name]
     if (!Number.isInteger(value) || value < min || value > max) {
-      problems.push(`${name} must be a whole number from ${min} to ${max}`)
+      problems.push(`${name} must be an integer from ${min} to ${max}`)
     }
   }
   if (config.pingTimeoutMs >= config.probeIntervalMs)

@@ -16,7 +16,7 @@ export class Generations<Value> {
   forgottenEarlyCount: number
 
   constructor(lifeMs: number, countMax: number) {
-    if (countMax < 2) throw new Error('each generation needs room for at least one entry')
+    if (countMax < 2) throw new Error('each generation needs capacity for at least one entry')
     this.#lifeMs = lifeMs
     this.#youngCountMax = Math.floor(countMax / 2)
     this.#young = new Map()

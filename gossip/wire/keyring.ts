@@ -93,7 +93,7 @@ export class Keyring {
   /** The first installed key becomes the primary key; installing a known key again is no error. */
   install(bytes: Uint8Array): KeyringAnswer {
     if (bytes.length !== 16 && bytes.length !== 24 && bytes.length !== 32)
-      return refused(`a gossip key has 16, 24 or 32 bytes, not ${bytes.length}`)
+      return refused(`a gossip key must have 16, 24 or 32 bytes, not ${bytes.length}`)
     const key = new GossipKey(bytes)
     const former = this.#find(key.id)
     if (former !== undefined) {

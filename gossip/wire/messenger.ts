@@ -208,7 +208,8 @@ export class WireMessenger implements Messenger {
 
   #sendDatagram(to: Address, messages: readonly Message[], isStranger: boolean): void {
     const packet = this.#pack(to, messages, 0)
-    if (packet.length > DATAGRAM_BYTES_MAX) throw new Error(`a datagram of ${packet.length} bytes was packed`)
+    if (packet.length > DATAGRAM_BYTES_MAX)
+      throw new Error(`packed an oversized datagram of ${packet.length} bytes`)
     if (isStranger) {
       const nowMs = this.#ports.monotonicMs()
       const leftBytes = this.#strangers.leftFor(to, nowMs)

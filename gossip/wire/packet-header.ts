@@ -43,7 +43,7 @@ export interface PacketLabel {
 export function packetLabel(name: string): PacketLabel {
   const bytes = new TextEncoder().encode(name)
   if (bytes.length === 0 || bytes.length > LABEL_BYTES_MAX)
-    throw new Error(`a cluster label has 1 to ${LABEL_BYTES_MAX} bytes, not ${bytes.length}`)
+    throw new Error(`a cluster label must have 1 to ${LABEL_BYTES_MAX} bytes, not ${bytes.length}`)
   const fingerprint = new Uint8Array(createHash('sha256').update(bytes).digest().subarray(0, 8))
   return { bytes, fingerprint }
 }

@@ -96,7 +96,7 @@ export class TcpAdapter implements Streams {
     server.on('drop', () => {
       this.counters.refusedFull++
     })
-    server.on('error', (error) => options.onError?.('the TCP listener of gossip', error))
+    server.on('error', (error) => options.onError?.('the gossip TCP listener', error))
     this.#sweeper = setInterval(() => this.#sweep(), limits.sweepMs)
     this.#sweeper.unref()
   }

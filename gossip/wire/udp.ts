@@ -103,7 +103,7 @@ export class UdpAdapter implements Datagrams {
     }
     socket.socket.on('error', (error) => {
       this.counters.socketErrors++
-      options.onError?.('the UDP socket of gossip', error)
+      options.onError?.('the gossip UDP socket', error)
     })
     socket.socket.on('message', (bytes, from) => this.#onMessage(bytes, from))
   }

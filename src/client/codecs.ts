@@ -71,12 +71,12 @@ function customRow(codec: CustomCodec): CodecRow {
     typeof codec.encode !== 'function' ||
     typeof codec.decode !== 'function'
   )
-    throw new CacheError('INVALID a codec of your own needs a name and the functions encode and decode')
+    throw new CacheError('INVALID a custom codec needs a name and the functions encode and decode')
   return {
     name: codec.name,
     encode(value) {
       const encoded = unchanged(codec.encode(value))
-      if (encoded === undefined) throw new Error('encode must return a string or bytes, and no promise')
+      if (encoded === undefined) throw new Error('encode must return a string or bytes, not a promise')
       return Buffer.from(encoded)
     },
     decode: (bytes) => codec.decode(Buffer.from(bytes)),
@@ -90,7 +90,7 @@ export function encode(codec: CodecRow, value: unknown): string | Uint8Array {
       encoded instanceof Uint8Array &&
       isLeased(Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length))
     )
-      throw new Error('it ends like a lease of wrap, and would be read as one')
+      throw new Error('it ends with the lease marker that wrap uses, and would be read as a lease')
     if (encoded !== undefined) return encoded
     throw new Error(`its type is ${value instanceof Uint8Array ? 'bytes' : typeof value}`)
   } catch (error) {

@@ -52,7 +52,7 @@ export class CommandSpecs {
 
   natureOf(words: Words): Nature {
     if (!Array.isArray(words) || words.length === 0)
-      throw new CacheError("INVALID a command is a list of words, such as ['GET', 'key']")
+      throw new CacheError("INVALID a command must be a list of arguments, such as ['GET', 'key']")
     let name = textOf(words[0]).toLowerCase()
     if (words.length > 1 && this.#infos.get(name)?.[9].length) name += `|${textOf(words[1]).toLowerCase()}`
     const isQuestion = name.startsWith('mesh|') && words.length === 2

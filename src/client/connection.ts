@@ -20,7 +20,7 @@ const SILENT_TICKS = 100
 const WRITE_CHARACTERS = 64 * 1024
 const KEEP_ALIVE_MS = 10_000
 export const CLOSED = 'CLOSED the client was closed'
-const OTHER_NODE = 'another node answers at this address'
+const OTHER_NODE = 'a different node is listening at this address'
 const NODE_ID = /^[0-9a-f]{40}$/
 const UNBLOCKED = 'UNBLOCKED client unblocked'
 
@@ -70,7 +70,7 @@ export class Connection implements ReplyListener {
     this.#awaitsId = settings.password !== undefined
     let ticksLeft = settings.connectTimeoutMs / TICK_MS
     this.#connectTimer = setInterval(() => {
-      if (--ticksLeft <= 0) this.#lose(`no answer within ${settings.connectTimeoutMs} ms`)
+      if (--ticksLeft <= 0) this.#lose(`no response within ${settings.connectTimeoutMs} ms`)
     }, TICK_MS)
     this.closed = new Promise((resolve) => socket.once('close', resolve))
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
@@ -144,7 +144,7 @@ export class Connection implements ReplyListener {
     if (this.state === 'closed') return
     if (this.state === 'connecting') return this.#onHandshake(reply)
     const request = this.#sent[this.#first]
-    if (request === undefined) throw new Error('a reply came without a request')
+    if (request === undefined) throw new Error('received a reply without a request')
     if (request !== null && request.replyCount > 1 && this.#replies.push(reply) < request.replyCount) return
     if (++this.#first * 2 >= this.#sent.length) {
       this.#sent = this.#sent.slice(this.#first)
@@ -234,7 +234,7 @@ export class Connection implements ReplyListener {
 
   /** The node may only be busy, so writes wait for their replies. Reads are also sent elsewhere: the first reply counts. */
   #onSilence(): void {
-    const message = this.#describe('the node is silent')
+    const message = this.#describe('the node is unresponsive')
     const reads = this.#owed().filter(({ access, hedgesLeft }) => access === 'read' && hedgesLeft > 0)
     for (const read of reads) read.hedgesLeft--
     this.#giveUp(message)

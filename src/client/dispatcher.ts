@@ -23,7 +23,7 @@ import { type NodePool, Ring } from './ring.ts'
 import { levelsOf, positive, type Settings } from './settings.ts'
 import { commandsOf, VIEW_REQUESTS, type View, viewOf } from './view.ts'
 
-const LATE = 'TIMEOUT no reply within the time of the call'
+const LATE = 'TIMEOUT no reply within the call timeout'
 const BACKOFF_MS_MAX = 500
 const REFRESH_AFTER_FAILURE_MS = 100
 const REFRESH_WHILE_FORWARDED_MS = 1000

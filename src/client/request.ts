@@ -57,7 +57,7 @@ export type LengthLimits = Readonly<Record<'client-query-buffer-limit' | 'proto-
 /** Beyond these limits a node closes the connection, which would leave the outcome of other writes open. */
 export function checkLength(commands: readonly Words[], bytes: number, limits: LengthLimits): void {
   if (bytes > Number(limits['client-query-buffer-limit']))
-    throw new CacheError('INVALID the request is longer than client-query-buffer-limit of the nodes')
+    throw new CacheError("INVALID the request is longer than the server's client-query-buffer-limit")
   const wordBytesMax = Number(limits['proto-max-bulk-len'])
   if (bytes <= wordBytesMax) return
   if (
@@ -65,7 +65,7 @@ export function checkLength(commands: readonly Words[], bytes: number, limits: L
       .flat()
       .some((word) => Buffer.byteLength(typeof word === 'object' ? word : `${word}`) > wordBytesMax)
   )
-    throw new CacheError('INVALID a value is longer than proto-max-bulk-len of the nodes')
+    throw new CacheError("INVALID a value is longer than the server's proto-max-bulk-len")
 }
 
 /** Copies binary arguments, so the caller may reuse them at once. */

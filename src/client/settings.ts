@@ -106,7 +106,7 @@ export function checkOptions(options: unknown, known: ReadonlySet<string> = CALL
     )
   for (const name in options) {
     if (!known.has(name))
-      throw new CacheError(`INVALID unknown option ${name}: there are ${[...known].join(', ')}`)
+      throw new CacheError(`INVALID unknown option ${name}: valid options are ${[...known].join(', ')}`)
   }
 }
 

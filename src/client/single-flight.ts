@@ -228,7 +228,7 @@ class Flight {
     const { compute, leaseMs, waitMs } = this.#plan
     const renewal = setInterval(() => void this.#tryStep('renew', leaseMs), leaseMs / RENEWALS_PER_LEASE)
     const limit = setTimeout(
-      () => this.#interrupt?.(new CacheError(`TIMEOUT compute has not ended within ${waitMs} ms`)),
+      () => this.#interrupt?.(new CacheError(`TIMEOUT compute did not finish within ${waitMs} ms`)),
       waitMs,
     )
     try {

@@ -87,6 +87,6 @@ function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
 function expect(isExpected: boolean): asserts isExpected {
   if (!isExpected)
     throw new CacheError(
-      'UNREACHABLE the server has described its mesh in an unknown way: is it a node of this version?',
+      'UNREACHABLE the server returned its topology in an unknown format: is it a node of this version?',
     )
 }

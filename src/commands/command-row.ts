@@ -144,10 +144,10 @@ export class CommandRow {
     }
     const handlers = (this.run ? 1 : 0) + (this.serve ? 1 : 0)
     if (handlers > 1) refuse('has both run and serve')
-    if (handlers === 0 && this.subcommands.length === 0) refuse('has neither handler nor sub-commands')
+    if (handlers === 0 && this.subcommands.length === 0) refuse('has neither handler nor subcommands')
     if (this.travels && (this.flags & ADMIN) !== 0 && this.keys.first === 0)
-      refuse('administers a node, but may be forwarded')
-    if (this.arity === 0) refuse('arity 0 covers no request')
+      refuse('is an admin command, but may be forwarded')
+    if (this.arity === 0) refuse('arity must not be 0')
     if (this.summary === '' || this.since === '' || this.complexity === '') refuse('lacks its documentation')
     const hasKeys = this.keys.first > 0 || this.findKeys !== undefined
     const mayHaveNone = this.keys.last === -1 && this.arity === -this.keys.first

@@ -11,9 +11,9 @@ import { CommandStopped } from './request-budget.ts'
 export const REPLY_TOO_LONG = 'ERR the reply would be longer than proto-max-reply-len allows'
 /** The limit for clients of the HTTP port, at whichever node their request runs, and for a read that has failed over. */
 export const SHORT_REPLY_BYTES_MAX = 32 * 2 ** 20
-const RESPONSE_TOO_LONG = `ERR max response size exceeded (${SHORT_REPLY_BYTES_MAX} bytes): ask for less at a time`
+const RESPONSE_TOO_LONG = `ERR max response size exceeded (${SHORT_REPLY_BYTES_MAX} bytes): request less at a time`
 const TOO_LONG_TO_REPEAT =
-  'TIMEOUT no reply from the primary of the slot: this long read may have ended that node, so no other node runs it'
+  'TIMEOUT no reply from the primary of the slot: this long read may have crashed that node, so it is not retried on another node'
 
 /** For the lines around a value of the greatest length, and for room that is reserved and not used. */
 const MARGIN_BYTES = 65_536

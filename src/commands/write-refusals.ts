@@ -7,7 +7,7 @@ import { OUT_OF_MEMORY } from './arguments.ts'
 const NO_REPLICAS = 'NOREPLICAS Not enough good replicas to write.'
 /** Clients know the first word as "no room". */
 const DISK_FULL =
-  'OOM command not allowed when the disk of a node is nearly full: free some room, or remove keys'
+  'OOM command not allowed when the disk of a node is nearly full: free up space, or remove keys'
 
 /**
  * The error for any write; undefined: there is none. min-replicas-to-write is checked before the write, as in Redis. How many

@@ -73,33 +73,33 @@ function savePoints(name: string, doc: string): Directive {
   return row(name, 'save-points', '', doc)
 }
 
-const NO_DISK = 'the files have a format of their own, and are written only with appendonly yes'
+const NO_DISK = 'the files use a different format, and are written only with appendonly yes'
 const NO_PROCESS = 'the process is managed by what starts it: systemd, a container, a shell'
 const NO_LOG_FILE = 'logs go to standard output; redirect it'
 const NO_ALLOCATOR =
-  'one thread and an own arena serve the data: there are no jemalloc and no I/O threads to configure'
+  'one thread and a custom arena serve the data: there are no jemalloc and no I/O threads to configure'
 
 /**
  * Redis directives about disk, process, log files and allocator. They are accepted so that an existing redis.conf works and
  * CONFIG GET returns them. They have no effect; each group says why.
  */
 export const singleProcessRows: readonly Directive[] = [
-  ...withoutEffect('the log has every write, and a snapshot is taken when it has grown', [
+  ...withoutEffect('the log records every write, and a snapshot is taken when it has grown', [
     savePoints('save', 'Snapshot points. They are refused without appendonly yes.'),
   ]),
   ...withoutEffect(NO_DISK, [
     atStart(text('appendfilename', 'appendonly.aof', 'Name of the append-only file.')),
     bool('no-appendfsync-on-rewrite', 'no', 'Flushing during a rewrite.'),
-    bool('aof-load-truncated', 'yes', 'Accept an append-only file with a torn end.'),
+    bool('aof-load-truncated', 'yes', 'Accept an append-only file with a torn tail.'),
     bool('aof-use-rdb-preamble', 'yes', 'Start the append-only file with a snapshot.'),
     bool('aof-timestamp-enabled', 'no', 'Timestamps in the append-only file.'),
-    bool('aof-rewrite-incremental-fsync', 'yes', 'Flush a rewrite piece by piece.'),
+    bool('aof-rewrite-incremental-fsync', 'yes', 'Flush a rewrite incrementally.'),
     bool('aof-disable-auto-gc', 'no', 'Keep old append-only files.'),
     bool('stop-writes-on-bgsave-error', 'yes', 'Refuse writes when a snapshot failed.'),
     bool('rdbcompression', 'yes', 'Compress snapshots.'),
     atStart(bool('rdbchecksum', 'yes', 'Checksum snapshots.')),
     bool('rdb-del-sync-files', 'no', 'Remove snapshots used for replication.'),
-    bool('rdb-save-incremental-fsync', 'yes', 'Flush a snapshot piece by piece.'),
+    bool('rdb-save-incremental-fsync', 'yes', 'Flush a snapshot incrementally.'),
     choice(
       'sanitize-dump-payload',
       ['no', 'yes', 'clients'],
@@ -154,7 +154,7 @@ export const singleProcessRows: readonly Directive[] = [
     bool('jemalloc-bg-thread', 'yes', 'Background thread of the allocator.'),
   ]),
   ...withoutEffect('defragmentation walks pages of memory, not the fields of collections', [
-    int('active-defrag-max-scan-fields', 1000, [1, INT64_MAX], 'Fields looked at in one go.'),
+    int('active-defrag-max-scan-fields', 1000, [1, INT64_MAX], 'Fields scanned per step.'),
   ]),
 ]
 
@@ -172,34 +172,34 @@ export const manyProcessRows: readonly Directive[] = [
     text('masteruser', '', 'User at the primary.'),
     formerly(
       'slave-serve-stale-data',
-      bool('replica-serve-stale-data', 'yes', 'Answer reads without a link to the primary.'),
+      bool('replica-serve-stale-data', 'yes', 'Serve reads without a link to the primary.'),
     ),
     formerly('slave-read-only', bool('replica-read-only', 'yes', 'Refuse writes on a replica.')),
     formerly(
       'slave-lazy-flush',
-      bool('replica-lazy-flush', 'no', 'Free in the background before a full copy.'),
+      bool('replica-lazy-flush', 'no', 'Free in the background before a full sync.'),
     ),
     formerly(
       'slave-ignore-maxmemory',
       bool('replica-ignore-maxmemory', 'yes', 'Leave eviction to the primary.'),
     ),
-    bool('replica-ignore-disk-write-errors', 'no', 'Go on when the disk is full.'),
+    bool('replica-ignore-disk-write-errors', 'no', 'Continue when the disk is full.'),
     formerly('slave-announce-ip', text('replica-announce-ip', '', 'Address announced to the primary.')),
     formerly(
       'slave-announce-port',
       int('replica-announce-port', 0, [0, 65535], 'Port announced to the primary.'),
     ),
     bool('replica-announced', 'yes', 'Announce the replica to sentinels.'),
-    bool('repl-diskless-sync', 'yes', 'Send full copies without a file.'),
+    bool('repl-diskless-sync', 'yes', 'Diskless full sync on the primary.'),
     int('repl-diskless-sync-delay', 5, [0, INT_MAX], 'Wait for more replicas.'),
     int('repl-diskless-sync-max-replicas', 0, [0, INT_MAX], 'Replicas to wait for.'),
-    choice('repl-diskless-load', ['disabled', 'on-empty-db', 'swapdb'], 'Load full copies without a file.'),
+    choice('repl-diskless-load', ['disabled', 'on-empty-db', 'swapdb'], 'Diskless full sync on the replica.'),
     formerly(
       'repl-ping-slave-period',
       int('repl-ping-replica-period', 10, [1, INT_MAX], 'Seconds between pings.'),
     ),
     int('repl-timeout', 60, [1, INT_MAX], 'Seconds until a silent link is closed.'),
-    bool('repl-disable-tcp-nodelay', 'no', 'Fewer, later packets.'),
+    bool('repl-disable-tcp-nodelay', 'no', 'Disable TCP_NODELAY on replication links.'),
     bytes('repl-backlog-size', 1048576, [1, INT64_MAX], 'Size of the backlog for replicas that reconnect.'),
     int('repl-backlog-ttl', 3600, [0, INT64_MAX], 'Seconds the backlog is kept.'),
     choice(
@@ -209,7 +209,7 @@ export const manyProcessRows: readonly Directive[] = [
     ),
   ]),
   ...withoutEffect(NO_CLUSTER_FILE, [
-    atStart(text('cluster-config-file', 'nodes.conf', 'File of Redis Cluster.')),
+    atStart(text('cluster-config-file', 'nodes.conf', 'The Redis Cluster state file.')),
     int('cluster-node-timeout', 15000, [0, INT64_MAX], 'Milliseconds until a node is failing.'),
     atStart(int('cluster-port', 0, [0, 65535], 'The bus port. Here: bus-port.')),
     choice(
@@ -217,8 +217,8 @@ export const manyProcessRows: readonly Directive[] = [
       ['ip', 'hostname', 'unknown-endpoint'],
       'The kind of address that clients get.',
     ),
-    bool('cluster-require-full-coverage', 'yes', 'Refuse all when a slot has no owner.'),
-    bool('cluster-allow-reads-when-down', 'no', 'Answer reads without a majority.'),
+    bool('cluster-require-full-coverage', 'yes', 'Refuse all requests when a slot has no owner.'),
+    bool('cluster-allow-reads-when-down', 'no', 'Serve reads without a majority.'),
     bool('cluster-allow-pubsubshard-when-down', 'yes', 'Publish without a majority.'),
     bool('cluster-allow-replica-migration', 'yes', 'Move replicas to primaries without any.'),
     int('cluster-migration-barrier', 1, [0, INT_MAX], 'Replicas that stay with their primary.'),
@@ -237,7 +237,7 @@ export const manyProcessRows: readonly Directive[] = [
   ...withoutEffect(NO_NETWORK, [
     text('bind-source-addr', '', 'Source address of outgoing connections.'),
     atStart(int('socket-mark-id', 0, [0, UINT32_MAX], 'Mark on every socket.')),
-    atStart(int('unixsocketperm', 0, [0, 777], 'Permissions of the local socket.')),
+    atStart(int('unixsocketperm', 0, [0, 777], 'Permissions of the Unix socket.')),
   ]),
   ...withoutEffect('there are no modules', [
     atStart(choice('enable-module-command', ['no', 'yes', 'local'], 'Which clients may load modules.')),
@@ -247,19 +247,19 @@ export const manyProcessRows: readonly Directive[] = [
     text('tls-client-key-file', '', 'Its key.'),
     secret('tls-client-key-file-pass', 'The passphrase of that key.'),
   ]),
-  ...withoutEffect('the clients keep the sessions, as tickets', [
-    int('tls-session-cache-size', 20480, [0, INT_MAX], 'Sessions to remember.'),
+  ...withoutEffect('sessions are stored by clients, as session tickets', [
+    int('tls-session-cache-size', 20480, [0, INT_MAX], 'Size of the TLS session cache.'),
   ]),
   refused(
     'replication uses the links between nodes: set a mesh-secret or tls-cluster yes',
     bool('tls-replication', 'no', 'TLS to replicas.'),
   ),
   refused(
-    'local sockets are not supported: use port',
-    atStart(text('unixsocket', '', 'A local socket to listen on.')),
+    'Unix sockets are not supported: use port',
+    atStart(text('unixsocket', '', 'A Unix socket to listen on.')),
   ),
   refused(
-    'there is no primary to copy: join a mesh with seeds',
-    formerly('slaveof', atStart(text('replicaof', '', 'The primary to copy.'))),
+    'there is no primary to replicate from: join a mesh with seeds',
+    formerly('slaveof', atStart(text('replicaof', '', 'The primary to replicate from.'))),
   ),
 ]

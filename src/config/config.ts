@@ -60,7 +60,7 @@ const HIDDEN = '(hidden)'
 let defaults: readonly Value[] | undefined
 
 function validValue(parsed: Parsed): Value {
-  if ('error' in parsed) throw new Error(`a value that was checked is invalid: ${parsed.error}`)
+  if ('error' in parsed) throw new Error(`a previously validated value is invalid: ${parsed.error}`)
   return parsed.value
 }
 

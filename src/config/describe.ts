@@ -27,11 +27,11 @@ export function helpText(): string {
     'Usage: hypercache start [file] [--config file] [--name value ...]',
     '',
     'Every directive is a flag (--maxmemory 1gb), an environment variable (HYPERCACHE_MAXMEMORY=1gb) and a line',
-    'of the file (maxmemory 1gb). Flags win over the environment, the environment over the file.',
+    'of the file (maxmemory 1gb). Flags override the environment, which overrides the file.',
     '',
     '  --config <file>  read a file in the style of redis.conf',
-    '  --help           print this and stop',
-    '  --version        print the version and stop',
+    '  --help           print this help and exit',
+    '  --version        print the version and exit',
     '',
   ]
   for (const row of meaningfulDirectives) {
@@ -69,7 +69,7 @@ function escapeCell(text: string): string {
 function usedRow(row: Directive): string {
   const older = row.aliases === undefined ? '' : ` Also \`${row.aliases.join('`, `')}\`.`
   const when = belongsToMesh(row) ? 'mesh' : row.isMutable ? 'node' : 'start'
-  const scope = row.isMeshWide ? ' **The same on every node.**' : ''
+  const scope = row.isMeshWide ? ' **Must be the same on every node.**' : ''
   return `| \`${row.name}\` | ${kind(row)} | ${code(row.default)} | ${when} | ${escapeCell(row.doc)}${scope}${older} |`
 }
 
@@ -89,21 +89,21 @@ const CHANGES = [
   '',
   'The column "Changed" says what `CONFIG SET` does:',
   '',
-  '- **mesh**: the directive belongs to the mesh. `CONFIG SET` at any node changes all nodes, also those that join or return later.',
-  '- **node**: it changes only the node that gets it.',
+  '- **mesh**: the directive is mesh-wide. `CONFIG SET` on any node changes all nodes, including those that join or return later.',
+  '- **node**: it changes only the node that receives it.',
   '- **start**: it is refused. The value is read at start.',
   '',
-  '**A value that `CONFIG SET` has given the mesh wins over the file**, the environment and the flags of every node, also after',
+  '**A value set mesh-wide by `CONFIG SET` overrides the file**, the environment and the flags of every node, even after',
   'a restart. **The exception is a value that has changed in the configuration since**: the node that restarts with it uses it, and',
-  'so do nodes that join with the same value. Until a directive is set by `CONFIG SET`, each node follows its own configuration. Without [a disk](disk.md), a restart of all nodes undoes the',
-  'change, and `hypercache doctor` names each such value. To keep it, change the configuration of each node, or send each one',
-  '`CONFIG REWRITE`, which writes the present values to its file. Each node lowers `maxmemory` to its `memory-cap`.',
+  'so do nodes that join with the same value. Until a directive is set by `CONFIG SET`, each node follows its own configuration. Without [persistence](disk.md), a restart of all nodes undoes the',
+  'change, and `hypercache doctor` reports each such value. To keep it, change the configuration of each node, or send each one',
+  '`CONFIG REWRITE`, which writes the current values to its file. Each node lowers `maxmemory` to its `memory-cap`.',
   '',
-  '`OK` means that a majority of the nodes that own slots have the change. Without a majority in reach the reply is `-NOREPLICAS`',
+  '`OK` means that a majority of the nodes that own slots have the change. Without a reachable majority the reply is `-NOREPLICAS`',
   'after three seconds, and nothing has changed. After `-TIMEOUT` some nodes have the change, and pass it on when they reach the',
-  'others. Inside `MULTI` the reply does not wait for the other nodes. Of two changes at the same time, the later one wins everywhere.',
+  'others. Inside `MULTI` the reply does not wait for the other nodes. If two changes are concurrent, the later one wins everywhere.',
   '',
-  'Some directives must have the same value on every node, and are marked so. If they differ, `hypercache status` names them.',
+  'Some directives must have the same value on every node, and are marked accordingly. If they differ, `hypercache status` reports them.',
 ]
 
 /** The text of docs/run/configuration.md. */
@@ -115,11 +115,11 @@ export function configurationPage(): string {
     '',
     'A directive is given as a flag (`--maxmemory 1gb` or `--maxmemory=1gb`), as an environment variable',
     '(`HYPERCACHE_MAXMEMORY=1gb`, dashes become underscores) or as a line of a file in the style of `redis.conf`',
-    '(`maxmemory 1gb`; name the file with `--config file`, `HYPERCACHE_CONFIG` or as the first word after `start`).',
-    'Flags win over the environment, the environment over the file, the file over the defaults.',
+    '(`maxmemory 1gb`; name the file with `--config file`, `HYPERCACHE_CONFIG` or as the first argument after `start`).',
+    'Flags override the environment, which overrides the file, which overrides the defaults.',
     '',
     'Memory: `1k` is 1000 bytes, `1kb` is 1024; `m`, `mb`, `g`, `gb` likewise. In a file, `include other.conf` reads',
-    'another file at that place, `#` begins a comment, and a directive may be set only once per file (an included',
+    'another file at that position, `#` begins a comment, and a directive may be set only once per file (an included',
     'file may be overridden). An unknown directive is an error that suggests the nearest known name. `CONFIG GET` returns',
     `\`(hidden)\` for a password that is set.`,
     '',

@@ -9,16 +9,16 @@ export const diskRows = [
     type: 'bool',
     default: 'no',
     isMutable: false,
-    restartHint: 'it is set at the start: restart one node after the other with the new value',
+    restartHint: 'it can only be set at startup: do a rolling restart with the new value',
     isMeshWide: true,
-    doc: 'Keep a log and a snapshot on the disk, so that confirmed writes survive the loss of all nodes. no: no file is written.',
+    doc: 'Keep a log and a snapshot on the disk, so that acknowledged writes survive the loss of all nodes. no: no file is written.',
   },
   {
     name: 'dir',
     type: 'text',
     default: '.',
     isMutable: false,
-    doc: 'With appendonly yes: the directory for the files of this node. It is made if it is missing. Each node needs one of its own.',
+    doc: 'With appendonly yes: the directory for the files of this node. It is created if it is missing. Each node needs its own.',
   },
   {
     name: 'appenddirname',
@@ -27,7 +27,7 @@ export const diskRows = [
     pattern: /^(?!\.\.?$)[^/\\]+$/,
     patternText: 'argument must be a name, not a path',
     isMutable: false,
-    doc: 'The name of the folder within dir that holds these files.',
+    doc: 'The name of the directory within dir that holds these files.',
   },
   {
     name: 'appendfsync',
@@ -35,7 +35,7 @@ export const diskRows = [
     values: ['everysec', 'always', 'no'],
     default: 'always',
     isMutable: true,
-    doc: 'always: a write is confirmed when a quorum has synced it. everysec: when a quorum has written it, so the last second may be lost if all machines lose power. no acts as everysec.',
+    doc: 'always: a write is acknowledged when a quorum has synced it. everysec: when a quorum has written it, so the last second may be lost if all machines lose power. no acts as everysec.',
   },
   {
     name: 'auto-aof-rewrite-percentage',
@@ -45,7 +45,7 @@ export const diskRows = [
     max: INT_MAX,
     unit: 'percent',
     isMutable: true,
-    doc: 'A snapshot is taken when the log has grown to this share of the last snapshot. 0: only on request, and when the disk is nearly full.',
+    doc: 'A snapshot is taken when the log has grown to this percentage of the last snapshot. 0: only on request, and when the disk is nearly full.',
   },
   {
     name: 'auto-aof-rewrite-min-size',
@@ -54,6 +54,6 @@ export const diskRows = [
     min: 0,
     max: INT64_MAX,
     isMutable: true,
-    doc: 'A shorter log causes no snapshot.',
+    doc: 'Minimum log size for an automatic snapshot.',
   },
 ] as const satisfies readonly Directive[]

@@ -28,7 +28,7 @@ export const httpRows = [
     min: 0,
     max: 65535,
     isMutable: false,
-    doc: 'The port for HTTP. 0 is port + 2000, if that is free; on a node with only a tls-port it is no port.',
+    doc: 'The port for HTTP. 0 is port + 2000, if that is free; on a node with only a tls-port 0 disables it.',
   },
   {
     name: 'http-metrics-token',

@@ -36,7 +36,7 @@ export const membershipRows = [
     default: '1000',
     min: 100,
     max: DAY_MS,
-    doc: 'How long a probe may stay unanswered, directly, through other nodes and over TCP, before the node is suspected. Requests do not wait for that: another owner takes over as soon as the links to the node are silent.',
+    doc: 'How long a probe may stay unanswered, directly, through other nodes and over TCP, before the node is suspected. Requests do not wait for that: another owner takes over as soon as the links to the node stop responding.',
   },
   {
     ...milliseconds,
@@ -45,7 +45,7 @@ export const membershipRows = [
     default: '5000',
     min: 200,
     max: DAY_MS,
-    doc: 'How long after that probe a node that is still silent is declared dead. Longer while no other node confirms the suspicion, and in a mesh of more than 10 nodes.',
+    doc: 'How long after that probe a node that is still unresponsive is declared dead. Longer while no other node confirms the suspicion, and in a mesh of more than 10 nodes.',
   },
   {
     ...milliseconds,
@@ -54,7 +54,7 @@ export const membershipRows = [
     default: '0',
     min: 0,
     max: DAY_MS,
-    doc: 'How long after that probe a dead node is removed from the mesh and others take over its copies. Until then its hints are kept, so set it longer than the outages that you expect (600000 for ten minutes); nodes that join or restart meanwhile get their slots only when it is back or removed (CLUSTER FORGET does that at once). The time begins anew when another node fails or comes back. 0: 7 seconds after it is dead in a mesh of 5 nodes, up to 30 in one of 1,000. Akka calls that part stable-after.',
+    doc: 'How long after that probe a dead node is removed from the mesh and others take over its copies. Until then its hints are kept, so set it longer than the outages that you expect (600000 for ten minutes); nodes that join or restart meanwhile get their slots only when it is back or removed (CLUSTER FORGET does that immediately). The timer restarts when another node fails or comes back. 0: 7 seconds after it is dead in a mesh of 5 nodes, up to 30 in one of 1,000. Akka calls that part stable-after.',
   },
   {
     ...milliseconds,
@@ -63,7 +63,7 @@ export const membershipRows = [
     default: '3000',
     min: 100,
     max: 600_000,
-    doc: 'Time between two heartbeats, and between two probes, to nodes in other data centres (see roles). If heartbeat-interval is longer, that holds.',
+    doc: 'Time between two heartbeats, and between two probes, to nodes in other data centers (see roles). If heartbeat-interval is longer, it is used instead.',
   },
   {
     ...milliseconds,
@@ -72,14 +72,14 @@ export const membershipRows = [
     default: '10000',
     min: 200,
     max: DAY_MS,
-    doc: 'How long the heartbeats of a node in another data centre may be missing before it is probed out of turn. It is never shorter than three times heartbeat-interval.',
+    doc: 'How long the heartbeats of a node in another data center may be missing before it is probed out of turn. It is never shorter than three times heartbeat-interval.',
   },
   {
     ...count,
     name: 'cross-dc-connections',
     default: '5',
     min: 1,
-    doc: 'How many of the oldest nodes of each data centre report whether those of the other data centres are reachable.',
+    doc: 'How many of the oldest nodes of each data center report whether those of the other data centers are reachable.',
   },
   {
     ...count,
@@ -87,7 +87,7 @@ export const membershipRows = [
     default: '20',
     min: 1,
     max: 99,
-    doc: 'The share of the gossip about the agreed members that goes to other data centres.',
+    doc: 'The fraction of membership gossip that is sent to other data centers.',
   },
   {
     name: 'split-brain-strategy',
@@ -99,21 +99,21 @@ export const membershipRows = [
     default: 'keep-majority',
     isMutable: false,
     isMeshWide: true,
-    doc: 'Which nodes survive when the network splits the mesh: see docs/inside/gossip.md, which also says what each strategy means for confirmed writes.',
+    doc: 'Which nodes survive a network partition: see docs/inside/gossip.md, which also explains what each strategy means for acknowledged writes.',
   },
   {
     ...text,
     name: 'split-brain-role',
     pattern: /^[A-Za-z0-9._-]{0,64}$/,
     patternText: 'argument must be the name of a role',
-    doc: 'Only nodes with this role are counted when a split is decided. Empty: all are.',
+    doc: 'Only nodes with this role are counted when a partition is resolved. Empty: all are.',
   },
   {
     ...count,
     name: 'split-brain-quorum-size',
     default: '0',
     min: 0,
-    doc: 'static-quorum: the fewest nodes that a side needs to survive. It must be more than half of the largest size the mesh will have.',
+    doc: 'static-quorum: the minimum number of nodes that a side needs to survive. It must be more than half of the largest size the mesh will have.',
   },
   {
     name: 'split-brain-down-if-alone',
@@ -152,7 +152,7 @@ export const membershipRows = [
     max: 1_000_000_000,
     isMutable: false,
     isMeshWide: true,
-    doc: 'role-weighted-quorum: the least weight that a side needs to survive. It must be more than half of the total.',
+    doc: 'role-weighted-quorum: the minimum weight that a side needs to survive. It must be more than half of the total.',
   },
   {
     name: 'split-brain-down-all-when-unstable',
@@ -161,7 +161,7 @@ export const membershipRows = [
     default: 'auto',
     isMutable: false,
     isMeshWide: true,
-    doc: 'Whether all nodes go down when a split does not become stable, because the reachable nodes keep changing. auto: on while evict-timeout is 0, else off.',
+    doc: 'Whether all nodes go down when a partition does not become stable, because the reachable nodes keep changing. auto: on while evict-timeout is 0, else off.',
   },
   {
     name: 'split-brain-lease',
@@ -181,7 +181,7 @@ export const membershipRows = [
     default: '2000',
     min: 0,
     max: DAY_MS,
-    doc: 'lease-majority: how long the smaller side waits before it asks for the lease.',
+    doc: 'lease-majority: how long the smaller side waits before it requests the lease.',
   },
   {
     ...milliseconds,

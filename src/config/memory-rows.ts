@@ -8,7 +8,7 @@ const lazyFree = {
   type: 'bool',
   default: 'no',
   isMutable: true,
-  notice: 'large values are always freed a piece at a time',
+  notice: 'large values are always freed incrementally',
 } as const
 
 const PACED = 'this work is always done in short steps'
@@ -40,9 +40,9 @@ export const memoryRows = [
     default: '0',
     isMutable: true,
     doc:
-      'Bytes of keys and values to keep; above it maxmemory-policy decides. 0 is no limit. If it is not set, it follows the memory limit ' +
-      'of the container (see docs/run/deploy.md). Leave 256 MB and half of the rest for buffers and the process itself. In a mesh copies count too: a full node evicts keys it is the primary of, and asks ' +
-      'other primaries to evict what is theirs. At 1.25 times the limit it refuses further copies.',
+      'Bytes of keys and values to keep; above it maxmemory-policy decides. 0 is no limit. If it is not set, it follows the memory limit of the container ' +
+      '(see docs/run/deploy.md). Leave 256 MB and half of the rest for buffers and the process itself. In a mesh copies count too: a full node evicts keys ' +
+      'it is the primary of, and asks other primaries to evict their own keys. At 1.25 times the limit it refuses further copies.',
   },
   {
     name: 'memory-cap',
@@ -50,8 +50,8 @@ export const memoryRows = [
     default: '0',
     isMutable: false,
     doc:
-      'The highest maxmemory that this node takes from CONFIG SET; a higher one, or 0, is lowered to it. 0: what the memory limit of ' +
-      'the container allows, or the maxmemory that the node was started with if that is more.',
+      'The highest maxmemory that this node accepts from CONFIG SET; a higher one, or 0, is lowered to it. 0: what the ' +
+      'memory limit of the container allows, or the maxmemory that the node was started with if that is more.',
   },
   {
     name: 'maxmemory-policy',
@@ -70,8 +70,8 @@ export const memoryRows = [
     isMutable: true,
     isMeshWide: true,
     doc:
-      'What to remove when maxmemory is reached: the least recently or least frequently used, a random one, or the one that expires soonest; ' +
-      'among all keys or only those with a TTL. noeviction answers writes with an error instead. A pure cache wants allkeys-lru or allkeys-lfu.',
+      'What to remove when maxmemory is reached: the least recently or least frequently used, a random one, or the one that expires soonest; among all ' +
+      'keys or only those with a TTL. noeviction rejects writes with an error instead. A pure cache should use allkeys-lru or allkeys-lfu.',
   },
   {
     name: 'maxmemory-samples',
@@ -80,7 +80,7 @@ export const memoryRows = [
     min: 1,
     max: INT_MAX,
     isMutable: true,
-    doc: 'How many keys are looked at to find one to evict. More is a better choice and more work; 10 comes close to true LRU.',
+    doc: 'How many keys are sampled per eviction. Higher values are more accurate and use more CPU; 10 comes close to true LRU.',
   },
   {
     name: 'maxmemory-eviction-tenacity',
@@ -99,7 +99,7 @@ export const memoryRows = [
     min: 0,
     max: INT_MAX,
     isMutable: true,
-    doc: 'How slowly the LFU counter grows: with 10 a key needs about a million hits to reach its top.',
+    doc: 'How slowly the LFU counter grows: with 10 a key needs about a million hits to saturate it.',
   },
   {
     name: 'lfu-decay-time',
@@ -109,22 +109,22 @@ export const memoryRows = [
     max: INT_MAX,
     unit: 'minutes',
     isMutable: true,
-    doc: 'Minutes after which an unused LFU counter loses one. 0 never forgets.',
+    doc: 'Minutes after which an unused LFU counter is decremented. 0 disables decay.',
   },
   {
     ...lazyFree,
     name: 'lazyfree-lazy-eviction',
-    doc: 'Free evicted values a piece at a time instead of at once.',
+    doc: 'Free evicted values incrementally instead of immediately.',
   },
   {
     ...lazyFree,
     name: 'lazyfree-lazy-expire',
-    doc: 'Free expired values a piece at a time instead of at once.',
+    doc: 'Free expired values incrementally instead of immediately.',
   },
   {
     ...lazyFree,
     name: 'lazyfree-lazy-server-del',
-    doc: 'Free values replaced by another command (RENAME, SET ...) a piece at a time instead of at once.',
+    doc: 'Free values replaced by another command (RENAME, SET ...) incrementally instead of immediately.',
   },
   { ...lazyFree, name: 'lazyfree-lazy-user-del', doc: 'Make DEL behave as UNLINK does.' },
   {
@@ -150,7 +150,7 @@ export const memoryRows = [
     max: INT_MAX,
     clamp: [1, 500],
     isMutable: true,
-    doc: 'How often a second the background work (expiry, timeouts) runs. Values outside 1 to 500 are moved to the nearer end.',
+    doc: 'How many times per second background work (expiry, timeouts) runs. Values outside 1 to 500 are clamped.',
   },
   {
     name: 'dynamic-hz',
@@ -177,8 +177,8 @@ export const memoryRows = [
     default: 'yes',
     isMutable: true,
     doc:
-      'Move the contents of sparsely used pages together, so that their memory serves other sizes or goes back to the ' +
-      'system. On by default, unlike in Redis: memory goes back only in whole segments.',
+      'Compact sparsely used pages, so that their memory can be reused for other sizes or returned to the ' +
+      'system. On by default, unlike in Redis: memory is returned only in whole segments.',
   },
   {
     name: 'active-defrag-ignore-bytes',
@@ -189,22 +189,22 @@ export const memoryRows = [
     max: INT64_MAX,
     isMutable: true,
     doc:
-      'Waste below which nothing is moved. Less than the 100mb of Redis, as moving costs only what it gains: half-empty pages are ' +
-      'known, and no keys are searched for what lies in them.',
+      'Minimum wasted memory to start defragmentation. Lower than the 100mb of Redis because the cost is ' +
+      'proportional to the gain: sparse pages are tracked, so no keyspace scan is needed.',
   },
   {
     ...wastePercent,
     name: 'active-defrag-threshold-lower',
     default: '10',
-    doc: 'Waste, in percent of the memory used for values, that starts defragmentation.',
+    doc: 'Fragmentation, in percent of the memory used for values, that starts defragmentation.',
   },
   {
     ...wastePercent,
     name: 'active-defrag-threshold-upper',
     default: '25',
     doc:
-      'Waste at which defragmentation uses its highest share of the CPU. Less than the 100 of Redis, because memory that is not freed in time ' +
-      'must be taken from the system: so resident memory stays within a third of maxmemory even while all values change in size.',
+      'Fragmentation at which defragmentation uses its highest share of the CPU. Less than the 100 of Redis, because memory that is not freed in ' +
+      'time must be taken from the system: so resident memory stays within a third of maxmemory even while all values change in size.',
   },
   {
     ...effortPercent,
@@ -223,14 +223,14 @@ export const memoryRows = [
     name: 'hash-max-listpack-entries',
     default: '512',
     aliases: ['hash-max-ziplist-entries'],
-    doc: 'Hashes with more fields leave the compact form.',
+    doc: 'Hashes with more fields are converted from the compact encoding.',
   },
   {
     ...valueBytesMax,
     name: 'hash-max-listpack-value',
     default: '64',
     aliases: ['hash-max-ziplist-value'],
-    doc: 'Hashes with a longer field or value leave the compact form.',
+    doc: 'Hashes with a longer field or value are converted from the compact encoding.',
   },
   {
     name: 'list-max-listpack-size',
@@ -240,7 +240,7 @@ export const memoryRows = [
     max: INT_MAX,
     isMutable: true,
     aliases: ['list-max-ziplist-size'],
-    doc: 'The largest compact piece of a list: a count of elements, or -1 to -5 for 4, 8, 16, 32 and 64 KB.',
+    doc: 'The maximum size of a list node: a count of elements, or -1 to -5 for 4, 8, 16, 32 and 64 KB.',
   },
   {
     name: 'list-compress-depth',
@@ -249,46 +249,46 @@ export const memoryRows = [
     min: 0,
     max: INT_MAX,
     isMutable: true,
-    doc: 'How many pieces at each end of a list are never compressed. 0 compresses nothing.',
+    doc: 'How many nodes at each end of a list are never compressed. 0 compresses nothing.',
     notice: 'lists are never compressed',
   },
   {
     ...entriesMax,
     name: 'set-max-intset-entries',
     default: '512',
-    doc: 'Sets of integers with more members leave the compact form.',
+    doc: 'Sets of integers with more members are converted from the compact encoding.',
   },
   {
     ...entriesMax,
     name: 'zset-max-listpack-entries',
     default: '128',
     aliases: ['zset-max-ziplist-entries'],
-    doc: 'Sorted sets with more members leave the compact form.',
+    doc: 'Sorted sets with more members are converted from the compact encoding.',
   },
   {
     ...valueBytesMax,
     name: 'zset-max-listpack-value',
     default: '64',
     aliases: ['zset-max-ziplist-value'],
-    doc: 'Sorted sets with a longer member leave the compact form.',
+    doc: 'Sorted sets with a longer member are converted from the compact encoding.',
   },
   {
     ...valueBytesMax,
     name: 'hll-sparse-max-bytes',
     default: '3000',
-    doc: 'HyperLogLogs above this size leave their sparse form.',
+    doc: 'HyperLogLogs above this size are converted to the dense encoding.',
   },
   {
     ...valueBytesMax,
     name: 'stream-node-max-bytes',
     default: '4096',
-    doc: 'The largest piece of a stream, in bytes. 0 is no limit.',
+    doc: 'The maximum size of a stream node, in bytes. 0 is no limit.',
   },
   {
     ...entriesMax,
     name: 'stream-node-max-entries',
     default: '100',
-    doc: 'The largest piece of a stream, in entries. 0 is no limit.',
+    doc: 'The maximum size of a stream node, in entries. 0 is no limit.',
   },
   {
     name: 'tracking-table-max-keys',
@@ -297,6 +297,6 @@ export const memoryRows = [
     min: 0,
     max: INT64_MAX,
     isMutable: true,
-    doc: 'How many keys CLIENT TRACKING remembers; above it some clients are told to forget keys that did not change. 0 is no limit.',
+    doc: 'How many keys CLIENT TRACKING tracks; above it some clients receive invalidations for keys that did not change. 0 is no limit.',
   },
 ] as const satisfies readonly Directive[]

@@ -83,7 +83,7 @@ export const meshRows = [
     pattern: SEED,
     patternText: 'argument must be a list of host:busport or dns://name[:busport] separated by commas',
     isMutable: false,
-    doc: 'Nodes through which this one joins the mesh at start, as host:busport separated by commas, or dns://name[:busport] for all addresses of a name (without a port: the own bus port). Give all nodes the same list. One that answers is enough to join; a new mesh is founded by a majority of them, or with appendonly yes by all of them (see bootstrap-expect). Names are resolved again regularly, more often while this node has no peers or has lost one. Empty: this node founds a mesh of its own, unless a mesh that misses it calls first.',
+    doc: "Nodes through which this one joins the mesh at start, as host:busport separated by commas, or dns://name[:busport] for all addresses of a name (without a port: this node's bus port). Give all nodes the same list. One reachable seed is enough to join; a new mesh is bootstrapped by a majority of them, or with appendonly yes by all of them (see bootstrap-expect). Names are resolved again regularly, more often while this node has no peers or has lost one. Empty: this node bootstraps its own mesh, unless a mesh that it belonged to contacts it first.",
   },
   {
     name: 'bootstrap-expect',
@@ -92,14 +92,14 @@ export const meshRows = [
     min: 0,
     max: 64,
     isMutable: false,
-    doc: 'A new mesh is founded only when so many nodes have found each other. Set it to the number of nodes if seeds is a dns:// name. 0: 3 with such a name, else 1. With appendonly yes, a new mesh also needs all seeds; setting this directive lowers that to a majority of them, unless a seed is a dns:// name.',
+    doc: 'A new mesh is bootstrapped only when this many nodes have discovered each other. Set it to the number of nodes if seeds is a dns:// name. 0: 3 with such a name, else 1. With appendonly yes, a new mesh also needs all seeds; setting this directive lowers that to a majority of them, unless a seed is a dns:// name.',
   },
   {
     name: 'mesh',
     type: 'bool',
     default: 'yes',
     isMutable: false,
-    doc: 'Take part in a mesh, even if it has only one node that others may join. no: the bus port stays closed and this node is a single node.',
+    doc: 'Take part in a mesh, even if it has only one node that others may join. no: the bus port stays closed and this node runs standalone.',
   },
   {
     name: 'mesh-name',
@@ -115,7 +115,7 @@ export const meshRows = [
     type: 'bool',
     default: 'no',
     isMutable: false,
-    doc: 'Tell clients that choose their mode by themselves, such as StackExchange.Redis, that this is a cluster. no: they see one Redis. The mesh and cluster clients work with either value (see docs/use/clients.md).',
+    doc: 'Tell clients that auto-detect the server mode, such as StackExchange.Redis, that this is a cluster. no: they see a standalone Redis. The mesh and cluster clients work with either value (see docs/use/clients.md).',
   },
   {
     name: 'sentinel-master-names',
@@ -142,14 +142,14 @@ export const meshRows = [
     values: ['mesh', 'node'],
     default: 'mesh',
     isMutable: true,
-    doc: 'What PUBSUB, CLIENT, SLOWLOG, MONITOR and keyspace events cover for new connections: the whole mesh, or only the node of the client, as in Redis Cluster. Choose node for cluster clients that ask every node and add up the replies. MESH SCOPE changes it for one connection.',
+    doc: 'What PUBSUB, CLIENT, SLOWLOG, MONITOR and keyspace events cover for new connections: the whole mesh, or only the node of the client, as in Redis Cluster. Choose node for cluster clients that query every node and add up the replies. MESH SCOPE changes it for one connection.',
   },
   {
     name: 'allow-stale-reads',
     type: 'bool',
     default: 'no',
     isMutable: true,
-    doc: 'Answer reads although too few owners of the key can be reached to be sure that the value is current.',
+    doc: 'Serve reads even when too few owners of the key are reachable to guarantee that the value is current.',
   },
   {
     name: 'replica-leases',
@@ -157,7 +157,7 @@ export const meshRows = [
     values: ['auto', 'yes', 'no'],
     default: 'auto',
     isMutable: true,
-    doc: 'Let replicas answer reads at level ONE, never with an older value than the primary. auto does so while all slots are together, yes also when they are spread.',
+    doc: 'Let replicas serve reads at level ONE, never with an older value than the primary. auto does so in single-primary mode, yes also in sharded mode.',
   },
   {
     name: 'replication-factor',
@@ -166,7 +166,7 @@ export const meshRows = [
     min: 1,
     max: 7,
     isMutable: false,
-    doc: 'How many nodes keep each key. With 3 and quorum, any one node may fail. It counts when the mesh is founded; later nodes take the value of the mesh, which hypercache replication-factor changes.',
+    doc: "How many nodes keep each key. With 3 and quorum, any one node may fail. It applies when the mesh is bootstrapped; later nodes adopt the mesh's value, which hypercache replication-factor changes.",
   },
   {
     name: 'placement',
@@ -174,7 +174,7 @@ export const meshRows = [
     values: ['auto', 'together', 'spread'],
     default: 'auto',
     isMutable: false,
-    doc: 'together: one node is the primary of all keys and the others hold copies, so transactions and scripts may use any keys. spread: the slots are divided among all nodes, and the keys of a transaction or script must lie in one slot. auto: together, until there are more data nodes than copies and no request has needed one primary; together again when planned departures have left no more data nodes than copies. It counts when the mesh is founded; later nodes take the value of the mesh, which hypercache placement changes.',
+    doc: "together (single-primary mode): one node is the primary of all keys and the others hold copies, so transactions and scripts may use any keys. spread (sharded mode): the slots are divided among all nodes, and the keys of a transaction or script must hash to one slot. auto: together, until there are more data nodes than copies and no request has needed a single primary; together again when planned departures have left no more data nodes than copies. It applies when the mesh is bootstrapped; later nodes adopt the mesh's value, which hypercache placement changes.",
   },
   {
     name: 'spread-after',
@@ -183,7 +183,7 @@ export const meshRows = [
     min: 1,
     max: 35 * 86_400,
     isMutable: true,
-    doc: 'With placement auto: for how many seconds a mesh must have had data, and more data nodes than copies, before it spreads. A mesh that has shrunk by planned departures waits as long before it returns to together.',
+    doc: 'With placement auto: for how many seconds a mesh must have had data, and more data nodes than copies, before it switches to sharded mode. A mesh that has shrunk by planned departures waits equally long before it returns to single-primary mode.',
   },
   {
     name: 'key-groups',
@@ -194,7 +194,7 @@ export const meshRows = [
     patternText:
       'each pattern must be 1 to 64 printable characters without braces, must not begin with * and must not contain **',
     isMutable: false,
-    doc: `Up to ${PATTERNS_MAX} patterns for keys that belong in one slot. If a key begins with a match that holds no hash tag, only the matched part is hashed (see docs/use/several-keys.md). The word presets stands for the patterns of known libraries: \`${PRESETS.join(' ')}\`. Empty: no rules. A node with another value than its mesh is refused.`,
+    doc: `Up to ${PATTERNS_MAX} patterns for keys that belong in one slot. If a key begins with a match that holds no hash tag, only the matched part is hashed (see docs/use/several-keys.md). The word presets stands for the patterns of known libraries: \`${PRESETS.join(' ')}\`. Empty: no rules. A node whose value differs from the mesh's is refused.`,
   },
   {
     ...level,
@@ -231,20 +231,20 @@ export const meshRows = [
     max: INT_MAX,
     isMutable: true,
     isMeshWide: true,
-    doc: 'Seconds within which such a replica must have been heard. 0 turns min-replicas-to-write off.',
+    doc: 'Seconds within which such a replica must have been seen. 0 turns min-replicas-to-write off.',
   },
   {
     ...level,
     name: 'read-consistency',
     default: 'one',
-    doc: 'How many owners must agree before a read is answered. one: only the primary of the key.',
+    doc: 'How many owners must agree before a read is served. one: only the primary of the key.',
   },
   {
     name: 'consistency-policy',
     type: 'consistency-policy',
     default: '',
     isMutable: true,
-    doc: 'Other levels for some keys: rules separated by commas, each a glob pattern with READ one|quorum|all, WRITE one|quorum|all or both. The first pattern that matches a key counts; requests with several keys, and transactions, use the strictest level of their keys. Levels that a connection has set with MESH CONSISTENCY take precedence.',
+    doc: 'Per-key consistency levels: rules separated by commas, each a glob pattern with READ one|quorum|all, WRITE one|quorum|all or both. The first pattern that matches a key applies; requests with several keys, and transactions, use the strictest level of their keys. Levels that a connection has set with MESH CONSISTENCY take precedence.',
   },
   {
     name: 'rebalance-rate',
@@ -252,7 +252,7 @@ export const meshRows = [
     type: 'bytes',
     default: '0',
     isMutable: true,
-    doc: 'The most bytes per second this node fetches while it imports slots. Slots that requests wait for are exempt. 0 is no limit.',
+    doc: 'The maximum bytes per second this node fetches while it imports slots. Slots that requests wait for are exempt. 0 is no limit.',
   },
   {
     name: 'rebalance-concurrency',
@@ -270,7 +270,7 @@ export const meshRows = [
     type: 'bool',
     default: 'yes',
     isMutable: true,
-    doc: 'Whether importing slots gives way to the clients of the nodes that send them: slower while these serve many requests, at full speed while they serve none.',
+    doc: 'Whether slot imports yield to client traffic on the source nodes: slower while they are busy, at full speed while they are idle.',
   },
   {
     name: 'busy-timeout',
@@ -290,7 +290,7 @@ export const meshRows = [
     max: 86400,
     unit: 'seconds',
     isMutable: true,
-    doc: 'Longest time between two comparisons (anti-entropy) of this node with each other owner of its keys; after a fault or a difference they come sooner. They find and repair differences that neither writes nor hints have covered; without differences a comparison costs one short request. 0: only when MESH REPAIR asks for it.',
+    doc: 'Maximum time between two comparisons (anti-entropy) of this node with each other owner of its keys; after a fault or a difference they come sooner. They find and repair differences that neither writes nor hints have covered; without differences a comparison costs one short request. 0: only when MESH REPAIR requests it.',
   },
   {
     name: 'virtual-nodes',
@@ -320,7 +320,7 @@ export const meshRows = [
     pattern: /^[A-Za-z0-9._-]{1,64}$/,
     patternText: 'argument must be a list of names separated by commas',
     isMutable: false,
-    doc: 'The roles of this node, separated by commas; dc-<name> puts it into a data centre.',
+    doc: 'The roles of this node, separated by commas; dc-<name> puts it into a data center.',
   },
   {
     name: 'mesh-secret',
@@ -331,7 +331,7 @@ export const meshRows = [
     hasLines: true,
     pattern: /^(|.{16,}(\r?\n.*)*)$/,
     patternText: 'argument must have at least 16 characters: hypercache secret prints a random one',
-    doc: 'The secret with which the nodes of a mesh prove themselves and encrypt all their traffic, at least 16 characters: hypercache secret prints a random one. An edge node may have an edge key instead. Without it only nodes on this machine are accepted, and if requirepass is set, only those that were started with the same password.',
+    doc: 'The secret with which the nodes of a mesh authenticate each other and encrypt all their traffic, at least 16 characters: hypercache secret prints a random one. An edge node may have an edge key instead. Without it only nodes on this machine are accepted, and if requirepass is set, only those that were started with the same password.',
   },
   {
     name: 'mesh-password',
@@ -339,7 +339,7 @@ export const meshRows = [
     default: '',
     isMutable: false,
     isSecret: true,
-    doc: 'Without a mesh-secret: the password that nodes prove to each other. If it is not set, that is the requirepass with which the node starts. When requirepass changes, set this to the former one, or to "" if there was none; CONFIG REWRITE does so.',
+    doc: 'Without a mesh-secret: the password with which nodes authenticate each other. If it is not set, that is the requirepass with which the node starts. When requirepass changes, set this to the previous one, or to "" if there was none; CONFIG REWRITE does so.',
   },
   {
     name: 'mesh-secret-file',
@@ -347,7 +347,7 @@ export const meshRows = [
     default: '',
     contentOf: 'mesh-secret',
     isMutable: false,
-    doc: 'A file that holds the mesh-secret, or up to four secrets, one on each line: the first is used, and all are accepted. It is read again when it changes, and at SIGHUP.',
+    doc: 'A file that holds the mesh-secret, or up to four secrets, one on each line: the first is used, and all are accepted. It is reloaded when it changes, and at SIGHUP.',
   },
   {
     name: 'link-compression',
@@ -355,13 +355,13 @@ export const meshRows = [
     values: ['no', 'between-data-centres', 'all'],
     default: 'no',
     isMutable: false,
-    doc: 'On which links values of 1 KB and more are compressed, each value alone. A link compresses only if both its nodes want that. A role dc-<name> gives a node its data centre.',
+    doc: 'On which links values of 1 KB and more are compressed, each value separately. A link compresses only if both its nodes enable it. A role dc-<name> gives a node its data center.',
   },
   {
     name: 'tls-cluster',
     type: 'bool',
     default: 'no',
     isMutable: false,
-    doc: 'Nodes prove themselves and encrypt their traffic with tls-cert-file and tls-ca-cert-file, and then need no mesh-secret. If they have one, or a requirepass, they prove that too. Otherwise every certificate of the CA may join the mesh.',
+    doc: 'Nodes authenticate each other and encrypt their traffic with tls-cert-file and tls-ca-cert-file, and then need no mesh-secret. If they have one, or a requirepass, it is verified too. Otherwise every certificate of the CA may join the mesh.',
   },
 ] as const satisfies readonly Directive[]

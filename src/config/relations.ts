@@ -30,13 +30,13 @@ const RELATIONS: readonly Relation[] = [
     shorter: 'dead-timeout',
     by: SAME_VIEW_MS,
     unit: 'ms',
-    why: 'both sides of a split must have the same view of the nodes before they decide',
+    why: 'both sides of a partition must have the same view of the nodes before they decide',
   },
   {
     longer: 'cross-dc-acceptable-pause',
     shorter: 'cross-dc-heartbeat-interval',
     unit: 'ms',
-    why: 'the time between two heartbeats is no sign of a failure',
+    why: 'the normal gap between heartbeats must not count as a failure',
   },
   {
     longer: 'tombstones-min-age',
@@ -71,7 +71,7 @@ export function relationProblems(config: DirectiveValues): string[] {
   const secret = secretProblem(config.text('mesh-secret'), config.number('virtual-nodes') === 0)
   if (secret !== undefined) problems.push(`mesh-secret: ${secret}`)
   if (!config.is('appendonly') && config.get(['save'])[1] !== '')
-    problems.push('save: there is no mode with snapshots alone. Set appendonly yes, or use save ""')
+    problems.push('save: snapshot-only persistence is not supported. Set appendonly yes, or use save ""')
   if (config.is('appendonly') && config.number('virtual-nodes') === 0)
     problems.push('appendonly: a node with virtual-nodes 0 has no data to keep. Use appendonly no')
   if (problems.length > 0) return problems

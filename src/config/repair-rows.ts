@@ -22,31 +22,31 @@ export const repairRows = [
     max: 2_592_000,
     unit: 'seconds',
     isMutable: true,
-    doc: 'How long hints are kept for an unreachable owner; after that its slots are compared when it is back. A node that is removed from the mesh loses its hints at once: see evict-timeout. Cassandra calls this max_hint_window.',
+    doc: 'How long hints are kept for an unreachable owner; after that its slots are compared when it is back. A node that is removed from the mesh loses its hints immediately: see evict-timeout. Cassandra calls this max_hint_window.',
   },
   {
     ...count,
     name: 'hints-max-count-per-node',
     default: '1000000',
-    doc: 'The most keys that hints may name for one unreachable owner. More are dropped, and its slots are compared when it is back.',
+    doc: 'The maximum number of hinted keys for one unreachable owner. More are dropped, and its slots are compared when it is back.',
   },
   {
     ...bytes,
     name: 'hints-max-bytes-per-node',
     default: '134217728',
-    doc: 'Memory that the hints for one unreachable owner may take.',
+    doc: 'Memory limit for the hints for one unreachable owner.',
   },
   {
     ...count,
     name: 'hints-max-count',
     default: '3000000',
-    doc: 'The same as hints-max-count-per-node for all unreachable owners together.',
+    doc: 'The maximum number of hinted keys across all unreachable owners.',
   },
   {
     ...bytes,
     name: 'hints-max-bytes',
     default: '268435456',
-    doc: 'Memory that all hints may take. maxmemory does not count it.',
+    doc: 'Memory limit for all hints. Not counted toward maxmemory.',
   },
   {
     name: 'tombstones-min-age',
@@ -57,7 +57,7 @@ export const repairRows = [
     unit: 'seconds',
     isMutable: false,
     isMeshWide: true,
-    doc: 'How long the removal of a key is remembered at least (tombstone), so that an owner that was unreachable cannot bring the key back. Longer than hints-max-age and repair-interval. Cassandra calls this gc_grace_seconds.',
+    doc: 'Minimum time to keep the tombstone of a deleted key, so that an owner that was unreachable cannot bring the key back. Longer than hints-max-age and repair-interval. Cassandra calls this gc_grace_seconds.',
   },
   {
     ...toggle,
@@ -67,7 +67,7 @@ export const repairRows = [
   {
     ...toggle,
     name: 'repair',
-    doc: 'Anti-entropy: compare keys with their other owners, every repair-interval and after absences that hints do not cover, and repair differences. no: only when MESH REPAIR asks for it.',
+    doc: 'Anti-entropy: compare keys with their other owners, every repair-interval and after outages that hints do not cover, and repair differences. no: only when MESH REPAIR requests it.',
   },
   {
     name: 'scrub-interval',

@@ -35,9 +35,9 @@ export function secretProblem(text: string, isEdgeNode: boolean): string | undef
   if (lines.some((line) => line.length < LENGTH_MIN) || (lines.length === 0 && text !== ''))
     return `each line must have at least ${LENGTH_MIN} characters: hypercache secret prints a random one`
   if (lines.some((line) => line.startsWith('edge:') && readEdgeKey(line) === undefined))
-    return 'an edge key is damaged: copy the whole line that hypercache secret --edge prints'
+    return 'an edge key is malformed: copy the whole line that hypercache secret --edge prints'
   if (users.size > 1) return 'its lines must be all secrets, or all edge keys of one user'
   if (!isEdgeNode && [...users][0] !== undefined)
-    return 'an edge key serves only an edge node: set virtual-nodes 0, or give this node the secret'
+    return 'an edge key is valid only on an edge node: set virtual-nodes 0, or give this node the secret'
   return undefined
 }

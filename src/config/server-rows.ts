@@ -42,7 +42,7 @@ export const serverRows = [
     max: INT_MAX,
     unit: 'seconds',
     isMutable: true,
-    doc: 'Seconds of silence after which the kernel probes a client, so that lost connections are noticed. 0 turns it off.',
+    doc: 'Seconds of inactivity after which the kernel probes a client, so that lost connections are detected. 0 turns it off.',
   },
   {
     name: 'timeout',
@@ -70,7 +70,7 @@ export const serverRows = [
     type: 'bytes-or-percent',
     default: '0',
     isMutable: true,
-    doc: 'Memory all client buffers together may take, as bytes or as a percentage of maxmemory. Above it the largest clients are closed, except those with CLIENT NO-EVICT. The node checks that hz times a second. 0 is no limit.',
+    doc: 'Memory limit for all client buffers combined, as bytes or as a percentage of maxmemory. Above it the largest clients are closed, except those with CLIENT NO-EVICT. The node checks that hz times a second. 0 is no limit.',
   },
   {
     name: 'client-query-buffer-limit',
@@ -163,7 +163,7 @@ export const serverRows = [
     default: '',
     contentOf: 'requirepass',
     isMutable: false,
-    doc: 'A file that holds the password and nothing else, as Docker and Kubernetes mount secrets. Flags are visible to every user of the machine in the list of processes, files are not. If requirepass itself is set at the same place, it takes precedence.',
+    doc: 'A file that holds the password and nothing else, as Docker and Kubernetes mount secrets. Flags are visible to every user of the machine in the list of processes, files are not. If requirepass itself is set in the same source, it takes precedence.',
   },
   {
     name: 'enable-debug-command',
@@ -188,7 +188,7 @@ export const serverRows = [
     min: 0,
     max: INT64_MAX,
     isMutable: true,
-    doc: 'How many refusals and failed logins each node remembers for ACL LOG.',
+    doc: 'How many denied requests and failed logins each node keeps for ACL LOG.',
   },
   {
     name: 'user',
@@ -204,7 +204,7 @@ export const serverRows = [
     type: 'text',
     default: '',
     isMutable: false,
-    doc: 'A file with users, in place of the directive user. ACL LOAD gives its users to all nodes, and ACL SAVE writes it.',
+    doc: 'A file with users, in place of the directive user. ACL LOAD applies its users to all nodes, and ACL SAVE writes it.',
   },
   {
     name: 'acl-pubsub-default',
@@ -278,7 +278,7 @@ export const serverRows = [
     min: 0,
     max: INT64_MAX,
     isMutable: true,
-    doc: 'How many commands the slow log remembers.',
+    doc: 'How many commands the slow log keeps.',
   },
   {
     name: 'latency-monitor-threshold',
@@ -320,7 +320,7 @@ export const serverRows = [
     default: 'auto',
     values: ['auto', 'json', 'pretty'],
     isMutable: false,
-    doc: 'One JSON object a line, or lines for people. auto is pretty on a terminal and JSON elsewhere.',
+    doc: 'One JSON object per line, or human-readable lines. auto is pretty on a terminal and JSON elsewhere.',
   },
   {
     name: 'tracing',

@@ -35,9 +35,9 @@ export function splitBrainSettings(config: DirectiveValues): ParsedSettings {
   const errors = 'errors' in parsed ? parsed.errors.map(inOurNames) : []
   const strategy = config.text('split-brain-strategy')
   const hasLease = config.words('split-brain-lease').length > 0
-  if (strategy === 'lease-majority' && !hasLease) errors.push('split-brain-lease: lease-majority needs it')
+  if (strategy === 'lease-majority' && !hasLease) errors.push('split-brain-lease: required by lease-majority')
   if (strategy !== 'lease-majority' && hasLease) {
-    errors.push(`split-brain-lease: belongs to lease-majority, not to ${strategy}`)
+    errors.push(`split-brain-lease: applies to lease-majority, not to ${strategy}`)
   }
   return errors.length > 0 ? { errors } : parsed
 }
@@ -47,7 +47,7 @@ function inOurNames(error: string): string {
   for (const [name, option] of Object.entries(OPTIONS)) {
     message = message.replace(new RegExp(`(?<![\\w-])${option}(?![\\w-]| =)`, 'g'), name)
   }
-  return message.replace('stable-after', 'evict-timeout less dead-timeout')
+  return message.replace('stable-after', 'evict-timeout minus dead-timeout')
 }
 
 /**
@@ -62,12 +62,12 @@ const SURVIVORS: Readonly<Record<SplitBrainSettings['strategy'], string>> = {
   'static-quorum': 'a side of at least split-brain-quorum-size nodes survives',
   'lease-majority': 'the side that gets the lease survives',
   'role-weighted-quorum': 'a side with a weight of at least split-brain-min-weight survives',
-  'down-all': 'all nodes go down and found a new mesh',
+  'down-all': 'all nodes go down and bootstrap a new mesh',
   none: 'no node is removed, and each side serves the keys for which it has a majority of the owners',
 }
 
 /** For the log of a starting node. */
 export function splitSentence(config: DirectiveValues): string {
   const strategy = config.text('split-brain-strategy') as SplitBrainSettings['strategy']
-  return `in a split ${SURVIVORS[strategy]}; confirmed writes are kept`
+  return `in a partition ${SURVIVORS[strategy]}; acknowledged writes are kept`
 }

@@ -27,7 +27,7 @@ export const tlsRows = [
   {
     name: 'tls-cert-file',
     ...text,
-    doc: 'The certificate of this node, followed by its intermediate certificates, in PEM format. All files for TLS are read again when they change.',
+    doc: 'The certificate of this node, followed by its intermediate certificates, in PEM format. All TLS files are reloaded when they change.',
   },
   { name: 'tls-key-file', ...text, doc: 'The private key of that certificate, in PEM format.' },
   { name: 'tls-key-file-pass', ...text, isSecret: true, doc: 'The passphrase of that key, if it has one.' },
@@ -36,14 +36,14 @@ export const tlsRows = [
     ...text,
     doc: 'The certificates of the authorities (CAs) whose certificates this node accepts, in PEM format. It trusts no others.',
   },
-  { name: 'tls-ca-cert-dir', ...text, doc: 'A directory with more such files.' },
+  { name: 'tls-ca-cert-dir', ...text, doc: 'A directory of additional CA certificate files.' },
   {
     name: 'tls-auth-clients',
     type: 'enum',
     default: 'yes',
     values: ['no', 'yes', 'optional'],
     ...perNode,
-    doc: 'yes: a client must show a certificate of one of these CAs. optional: it may show none, but no invalid one. no: it is not asked.',
+    doc: 'yes: a client must present a certificate of one of these CAs. optional: a certificate is verified if presented. no: none is requested.',
   },
   {
     name: 'tls-auth-clients-user',
@@ -75,7 +75,7 @@ export const tlsRows = [
     type: 'bool',
     default: 'no',
     ...perNode,
-    doc: 'Choose the cipher by the order of this node, not by that of the client.',
+    doc: "Prefer this node's cipher order over the client's.",
   },
   {
     name: 'tls-dh-params-file',
@@ -87,7 +87,7 @@ export const tlsRows = [
     type: 'bool',
     default: 'yes',
     ...perNode,
-    doc: 'Give clients session tickets, with which they connect again faster. Each reload of the certificates ends all tickets.',
+    doc: 'Give clients session tickets, for faster reconnects. Each reload of the certificates invalidates all tickets.',
   },
   {
     name: 'tls-session-cache-timeout',

@@ -29,7 +29,7 @@ export function publishedSecrets(config: Config): Weakness[] {
   return SECRETS.filter((name) =>
     secretLines(config.text(name)).some((line) => PUBLISHED.includes(line)),
   ).map((name) => ({
-    text: `${name} is copied from the documentation, so everybody knows it.`,
+    text: `${name} is copied from the documentation, so it is publicly known.`,
     advice: adviceFor(name),
   }))
 }
@@ -60,7 +60,7 @@ export function weaknessesOf(config: Config, users?: UserFacts): Weakness[] {
   const isBusOpen = config.source('mesh-password') !== 'default' && config.text('mesh-password') === ''
   if (isBusOpen && config.text('mesh-secret') === '' && config.text('requirepass') !== '')
     found.push({
-      text: 'mesh-password is empty, so any program on this machine can join the mesh.',
+      text: 'mesh-password is empty, so any process on this machine can join the mesh.',
       advice: 'Set a mesh-secret, and restart all nodes together.',
     })
   if (
@@ -69,7 +69,7 @@ export function weaknessesOf(config: Config, users?: UserFacts): Weakness[] {
     config.text('tls-auth-clients') !== 'no'
   )
     found.push({
-      text: 'every certificate of the CA can join the mesh, also that of a client.',
+      text: 'any certificate from the CA can join the mesh, including client certificates.',
       advice: 'Set a mesh-secret too.',
     })
   const isLocal = config.is('protected-mode') || config.words('bind').every((host) => LOOPBACK.test(host))
@@ -86,8 +86,8 @@ export function weaknessesOf(config: Config, users?: UserFacts): Weakness[] {
     })
   if (users?.areSaved === false && !config.is('appendonly'))
     found.push({
-      text: 'a restart of all nodes would undo changes of users: the files of this node have other ones.',
-      advice: 'Run CONFIG REWRITE at each node, or ACL SAVE if it has an aclfile.',
+      text: "a restart of all nodes would undo ACL changes: this node's files define different users.",
+      advice: 'Run CONFIG REWRITE on each node, or ACL SAVE if it has an aclfile.',
     })
   return found
 }

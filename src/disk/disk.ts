@@ -153,7 +153,7 @@ export class Disk implements NodeDisk {
       if (cut === undefined) return apply()
       const { isTorn, ...where } = cut
       if (isTorn)
-        this.#node.state.log.notice('the torn end of the log is cut off: it holds no synced write', where)
+        this.#node.state.log.notice('truncated the torn tail of the log: it held no synced write', where)
       cutLog(folder, stored, cut, apply)
     })
   }
@@ -187,7 +187,7 @@ export class Disk implements NodeDisk {
     state.space.isExpirySuspended = true
     if (applyOperations(parts, new ByteReader(bytes, start, end), this.#ports.wallMs())) return
     throw new DiskFailure(
-      `record ${number} in ${this.#ports.folder.path} has the right checksum, but cannot be applied: report this, and keep the files`,
+      `record ${number} in ${this.#ports.folder.path} has a valid checksum, but cannot be applied: report this, and keep the files`,
     )
   }
 
@@ -197,11 +197,11 @@ export class Disk implements NodeDisk {
     const names = folder.names()
     if (names.some((name) => isDataFile(name) && this.#sizeOf(name) > 0))
       throw new DiskFailure(
-        `both copies of the manifest in ${folder.path} are missing or damaged: if other nodes have the keys, move the folder away and start again`,
+        `both copies of the manifest in ${folder.path} are missing or corrupt: if other nodes have the keys, move the directory away and start again`,
       )
     if (names.some((name) => /\.aof(?:\.manifest)?$/.test(name)))
       throw new DiskFailure(
-        `${folder.path} holds the files of Redis: choose another dir, and bring the keys in with hypercache import`,
+        `${folder.path} holds Redis files: choose another dir, and load the keys with hypercache import`,
       )
     const salt = this.#node.state.ports.secret32() >>> 0
     this.#beginEmpty({ salt, owner, hasTombstones: false, roll: null }, 1, done)
@@ -220,7 +220,7 @@ export class Disk implements NodeDisk {
     if (kept.length > 0) for (const name of names) if (name.startsWith(DAMAGED)) folder.remove(name)
     for (const name of kept) folder.rename(name, DAMAGED + name)
     this.#node.state.log.warning(
-      `${damage}: the files are kept aside, and this node fetches its keys from the others. Check its disk`,
+      `${damage}: the files are quarantined, and this node fetches its keys from the others. Check its disk`,
       { path: folder.path },
     )
     this.#beginEmpty({ owner, roll: roll && { ...roll, isDamaged: true } }, logs.at(-1)! + 1, done)
@@ -230,7 +230,7 @@ export class Disk implements NodeDisk {
     const { folder } = this.#ports
     const file = folder.create(logName(generation))
     if (file === undefined)
-      throw new DiskFailure(`there is no room in ${folder.path}: free some, and start again`)
+      throw new DiskFailure(`no space left in ${folder.path}: free up space, and start again`)
     file.close()
     const manifest = { ...change, snapshot: null, logs: [generation] }
     folder.sync(() => this.manifest.save(manifest, () => this.#open(change.owner!, 0, done)))
@@ -278,7 +278,7 @@ export class Disk implements NodeDisk {
     this.#loadedKeys = space.totalKeyCount()
     this.#saves.changes = space.changes
     const seconds = Math.round(wallMs() - this.#progress.sinceMs) / 1000
-    log.notice('the disk is loaded', { path: folder.path, keys: this.#loadedKeys, seconds })
+    log.notice('data loaded from disk', { path: folder.path, keys: this.#loadedKeys, seconds })
     this.#tick()
     done()
   }
@@ -298,7 +298,7 @@ export class Disk implements NodeDisk {
     const { log } = this
     if (log.isStuck) return 'MISCONF Errors writing to the AOF file: No space left on device'
     if (log.backlogBytes <= this.limits.backlogBytesMax) return undefined
-    return 'MISCONF Too many changes wait for the disk: write less in one script, or check the disk'
+    return 'MISCONF Too many changes are waiting for the disk: write less in one script, or check the disk'
   }
 
   holdReply({ connection, isProxied }: Session, length: number): void {
@@ -357,13 +357,13 @@ export class Disk implements NodeDisk {
         this.#snapshotRequests.served = made
         saves.changes = changes
         this.#logBaseBytes = -snapshot.logBytesBefore
-        lines.notice('a snapshot has shortened the log', {
+        lines.notice('log truncated after a snapshot', {
           keys: snapshot.keyCount,
           seconds: saves.lastSeconds,
         })
       } else {
         saves.retryMs = this.#ports.monotonicMs() + limits.retryMs
-        lines.warning('there is no room for a snapshot: free some, or remove keys', {
+        lines.warning('not enough disk space for a snapshot: free up space, or remove keys', {
           path: parts.folder.path,
         })
       }
@@ -394,7 +394,7 @@ export class Disk implements NodeDisk {
     const isHopeless = log.stalledMs > limits.stalledMsMax || log.backlogBytes > 2 * limits.backlogBytesMax
     if (isHopeless && this.hasPeers() && !pause.isOn)
       throw new DiskFailure(
-        `the disk of ${folder.path} has taken no write for ${Math.round(log.stalledMs / 1000)} s: this node ends, so that the others go on. Check the disk and its free room`,
+        `the disk of ${folder.path} has completed no write for ${Math.round(log.stalledMs / 1000)} s: this node is exiting so that the others can take over. Check the disk and its free space`,
       )
     this.#freeBytes = folder.freeBytes()
     const snapshotBytes = this.#nextSnapshotBytes
@@ -416,7 +416,7 @@ export class Disk implements NodeDisk {
     const hasMemory = maxmemory === 0 || usedBytes <= maxmemory + config.memoryBytes * SNAPSHOT_EXCESS_SHARE
     if (!hasMemory && !this.#isSnapshotPostponed)
       log.warning(
-        'snapshots are postponed, because the keys take far more memory than maxmemory: delete large keys (redis-cli --bigkeys finds them), or raise maxmemory',
+        'snapshots are postponed, because the keys use far more memory than maxmemory: delete large keys (redis-cli --bigkeys finds them), or raise maxmemory',
         { usedBytes, maxmemory },
       )
     this.#isSnapshotPostponed = !hasMemory
@@ -451,10 +451,10 @@ export class Disk implements NodeDisk {
     this.isFull = isFull
     if (isFull)
       log.warning(
-        'the disk is nearly full, so writes that need room are refused: free some, or remove keys',
+        'the disk is nearly full, so writes that need space are refused: free up space, or remove keys',
         fields,
       )
-    else log.notice('the disk has room again', fields)
+    else log.notice('disk space is available again', fields)
     this.onFullChanged()
   }
 
@@ -508,10 +508,10 @@ export class Disk implements NodeDisk {
 /** Why a node must not start with these files; undefined: it may. */
 function refusalOf({ hasTombstones, owner: stored }: Manifest, owner: DiskOwner): string | undefined {
   if ((stored.id === '') !== (owner.id === ''))
-    return `were written with mesh ${stored.id === '' ? 'no' : 'yes'}: start with that again, or move the keys with hypercache export and import`
+    return `were written with mesh ${stored.id === '' ? 'no' : 'yes'}: start with the same setting, or move the keys with hypercache export and import`
   if (stored.id !== owner.id)
-    return `belong to the node ${stored.name}, and this one is ${owner.name}: give each node a folder of its own, and a new node an empty one`
+    return `belong to the node ${stored.name}, and this one is ${owner.name}: give each node its own directory, and a new node an empty one`
   if (hasTombstones && stored.layout !== owner.layout)
-    return `were written with ${stored.layout}: start with that again, or move the keys with hypercache export and import`
+    return `were written with ${stored.layout}: start with the same setting, or move the keys with hypercache export and import`
   return undefined
 }

@@ -90,7 +90,7 @@ function readCopy(folder: Folder, name: string): Manifest | undefined {
   if (hashBytes(Buffer.from(json), Number(format)) !== Number(hash)) return undefined
   if (Number(format) >= FORMAT_MIN && Number(format) <= FORMAT) return JSON.parse(json) as Manifest
   throw new DiskFailure(
-    `the files in ${folder.path} have format ${format}, and this program reads formats ${FORMAT_MIN} to ${FORMAT}: start the version that wrote them`,
+    `the files in ${folder.path} have format ${format}, and this version reads formats ${FORMAT_MIN} to ${FORMAT}: start the version that wrote them`,
   )
 }
 

@@ -38,7 +38,7 @@ export function* scan(folder: Folder, manifest: Manifest): Scan {
   const reader = new RecordReader(file, name, salt)
   try {
     while (reader.number < snapshot.recordCount) {
-      if (!reader.next()) return { lastRecord: 0, damage: `${name} is damaged at byte ${reader.position}` }
+      if (!reader.next()) return { lastRecord: 0, damage: `${name} is corrupt at byte ${reader.position}` }
       yield reader
     }
   } finally {
@@ -74,7 +74,7 @@ function* scanLogs(folder: Folder, { logs, salt, snapshot }: Manifest): Scan {
       file.close()
     }
   }
-  const where = cut === undefined ? 'the log is too short' : `${cut.name} is damaged at byte ${cut.position}`
+  const where = cut === undefined ? 'the log is too short' : `${cut.name} is corrupt at byte ${cut.position}`
   lastRecord = Math.max(lastRecord, firstRecord - 1)
   if (lastRecord < (snapshot?.lastRecord ?? 0))
     return { lastRecord, damage: `${where}, and the snapshot needs more of it` }

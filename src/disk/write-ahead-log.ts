@@ -263,7 +263,8 @@ export class WriteAheadLog implements Journal, EffectRoute {
 
   /** Ends the record. Returns the number of the next one, or 0 if there is no room. `writer`: the log for the next records. */
   rotate(writer: RecordWriter | undefined): number {
-    if (writer && this.#retired) assertionFailed('A log is synced before the one after the next begins.')
+    if (writer && this.#retired)
+      assertionFailed('A log file must be synced before the file after its successor is started.')
     this.#lookAtSections()
     if (this.#isDirty && !this.isStuck) this.#close()
     if (this.isStuck) return 0
@@ -312,7 +313,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
   readonly #flush = (): void => this.flush()
 
   #close(): void {
-    if (this.isStuck) assertionFailed('Records are written in their order.')
+    if (this.isStuck) assertionFailed('Records must be written in order.')
     this.copyEffects()
     const record = this.#open
     if (this.#takenKeys.size > 0) this.#writeTakenKeys()

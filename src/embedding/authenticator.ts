@@ -25,12 +25,12 @@ export function authenticatorOf(
       if (isDecided) return
       isDecided = true
       if (problem !== undefined)
-        log.warning('the authenticator has failed, so a login is refused', { error: String(problem) })
+        log.warning('login refused: the authenticator failed', { error: String(problem) })
       timers.soon(() => done(typeof name === 'string' ? toLatin1(name) : undefined))
     }
-    if (openCount === QUESTIONS_MAX) return decide(undefined, 'too many logins wait for it')
+    if (openCount === QUESTIONS_MAX) return decide(undefined, 'too many logins are pending')
     openCount++
-    timers.after(DEADLINE_MS, () => decide(undefined, `no answer within ${DEADLINE_MS} ms`))
+    timers.after(DEADLINE_MS, () => decide(undefined, `no response within ${DEADLINE_MS} ms`))
     Promise.resolve({ user: fromLatin1(user), password: fromLatin1(password), address })
       .then(authenticate)
       .then(decide, (error) => decide(undefined, error ?? 'rejected'))

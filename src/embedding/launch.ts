@@ -91,7 +91,7 @@ async function untilReady(nodes: readonly RunningNode[], request: Launch, timeou
       )
     const { silentSeeds } = members[0]!.readiness
     if (monotonicMs() > endMs) {
-      const why = silentSeeds.length > 0 ? `: no answer from the seeds ${silentSeeds.join(', ')}` : ''
+      const why = silentSeeds.length > 0 ? `: no response from the seeds ${silentSeeds.join(', ')}` : ''
       throw new Error(`not ready after ${timeoutMs} ms${why}`)
     }
     // A disk may hold a mesh under any name.

@@ -33,32 +33,28 @@ export const BAD_SIGNATURE = unauthorized(
   'the signature is malformed, or does not match the request and a token of this node',
 )
 const NOT_NEW = {
-  used: unauthorized('this signature has been used: sign each request with a new nonce'),
+  used: unauthorized('this signature has already been used: sign each request with a new nonce'),
   untimely: unauthorized(
     `the time of the signature is more than ${SIGNATURE_MS / 1000} s from the clock of this node, or before its start: sign the request again`,
   ),
   unknown: problem(
     503,
     'NOT_DONE',
-    'TRYAGAIN no majority could remember this signature: sign the request again',
+    'TRYAGAIN this signature could not be recorded on a majority of nodes: sign the request again',
   ),
 }
 const loading = (node: NodeState) => problem(503, 'NOT_DONE', usersUnknown(node))
-const FOREIGN_PAGE = problem(403, 'FORBIDDEN', 'web pages of other origins have no access')
+const FOREIGN_PAGE = problem(403, 'FORBIDDEN', 'cross-origin requests are not allowed')
 const BLIND_BROWSER = problem(
   403,
   'FORBIDDEN',
   'a browser that sends no Sec-Fetch-Site must send an Authorization header: use localhost, or HTTPS and a current browser',
 )
-const STRANGER = problem(
-  403,
-  'FORBIDDEN',
-  'only the machine of this node has access: start the node with --http-token',
-)
+const STRANGER = problem(403, 'FORBIDDEN', 'only local clients are allowed: start the node with --http-token')
 const FOREIGN_NAME = problem(
   403,
   'FORBIDDEN',
-  'this host name has no access: use localhost or an address, or start the node with --http-token',
+  'this host name is not allowed: use localhost or an address, or start the node with --http-token',
 )
 
 /** The built-in users of the tokens. Their access decides what they may do. */
@@ -204,7 +200,7 @@ export function refusesRoute(requester: Requester, route: Route, { users }: Node
   return problem(
     403,
     'FORBIDDEN',
-    `NOPERM this request needs the permission to run the '${command}' command${keys}`,
+    `NOPERM this request needs permission to run the '${command}' command${keys}`,
   )
 }
 
@@ -220,7 +216,7 @@ export function allows(access: Access, needed: Access): boolean {
 /** The cure for a lack of this access. */
 export function whatGives(access: Access, { credential }: Requester): string {
   return credential.kind === 'local' || credential.kind === 'certificate'
-    ? 'the header Authorization: Bearer, or a POST that comes from no browser: any other request may only read'
+    ? 'the header Authorization: Bearer, or a POST that does not come from a browser: any other request may only read'
     : `the token that --${tokenNameOf(access)} sets`
 }
 

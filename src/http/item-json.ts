@@ -153,14 +153,14 @@ export function readBytes(json: Json, name: string): Buffer | Problem {
   const text = json[name]
   const encoding = json[`${name}_encoding`] ?? 'utf8'
   if (text === undefined) return badRequest(`${name} is missing`)
-  if (typeof text !== 'string') return badRequest(`${name} must be text`)
+  if (typeof text !== 'string') return badRequest(`${name} must be a string`)
   if (!isEncoding(encoding)) return badRequest(`${name}_encoding must be utf8 or base64`)
   return decodeBytes(text, encoding) ?? badRequest(`${name} is not ${encoding}`)
 }
 
 export function readCount(json: Json, name: string): number | Problem {
   const value = json[name] ?? 0
-  return isCount(value) ? value : badRequest(`${name} must be a whole number`)
+  return isCount(value) ? value : badRequest(`${name} must be an integer`)
 }
 
 function readClaim(json: Json, name: string, otherwise: boolean): boolean | Problem {

@@ -87,4 +87,4 @@ export const outcomeUnknown: Problem = problem(
   'OUTCOME_UNKNOWN',
   'no reply in time: the outcome is unknown',
 )
-export const overloaded: Problem = problem(503, 'OVERLOADED', 'too many requests at a time')
+export const overloaded: Problem = problem(503, 'OVERLOADED', 'too many concurrent requests')

@@ -22,11 +22,11 @@ export const ITEM_ROUTES: readonly Route[] = [
   { method: 'DELETE', path: '/internal/del', access: 'write', keysCommand: 'del', refuses, serve: remove },
 ]
 const JSON_TYPE = /^application\/json\s*(?:;.*)?$/i
-const CLOSED = problem(403, 'FORBIDDEN', 'this route is closed: start this node with --http-items yes')
+const CLOSED = problem(403, 'FORBIDDEN', 'this route is disabled: start this node with --http-items yes')
 const NO_SELECT = problem(
   403,
   'FORBIDDEN',
-  "NOPERM this request needs the permission to run the 'select' command",
+  "NOPERM this request needs permission to run the 'select' command",
 )
 const NOT_JSON = problem(415, 'UNSUPPORTED_MEDIA_TYPE', 'send Content-Type: application/json')
 

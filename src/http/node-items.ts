@@ -54,7 +54,7 @@ const PROBLEMS: ReadonlyMap<string, readonly [status: number, code: string]> = n
 const WRONG_TYPE = problem(409, 'WRONG_TYPE', 'the value of this key is not a string')
 export const BUSY = problem(503, 'BUSY', 'this node is running a long script')
 const NO_DATABASE = badRequest('ERR DB index is out of range')
-const ALONE = problem(409, 'NO_MESH', 'this node is a single node and accepts no copies')
+const ALONE = problem(409, 'NO_MESH', 'this node is standalone and accepts no copies')
 const FOREIGN = problem(409, 'VERSION_REFUSED', 'this node does not know that term')
 /** A copy comes from a client, which must not be able to move the mesh time far ahead. */
 const VERSION_LEAD_MS_MAX = 120_000

@@ -11,12 +11,12 @@ const EVERY_MS = 60_000
 
 const REASONS: Readonly<Record<string, string>> = {
   stranger: 'from other machines, and this node has no mesh-secret',
-  sealed: 'sealed with another mesh-secret, or damaged',
-  plain: 'not sealed, so from a node without a mesh-secret',
-  label: 'from a mesh of another name, placement or key-groups',
-  replayed: 'seen before: repeated by the network, or by an attacker',
-  stale: 'too old: delayed, or recorded and sent again',
-  rate: 'above the limit for one sender',
+  sealed: 'encrypted with a different mesh-secret, or corrupt',
+  plain: 'unencrypted, so from a node without a mesh-secret',
+  label: 'from a mesh with a different name, placement or key-groups',
+  replayed: 'duplicates: repeated by the network, or replayed by an attacker',
+  stale: 'too old: delayed, or replayed',
+  rate: 'over the per-sender rate limit',
   magic: 'not gossip packets',
   header: 'not gossip packets',
   decode: 'not gossip packets',

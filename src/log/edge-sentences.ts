@@ -4,11 +4,12 @@
 import { counted, lasted } from './operator-log.ts'
 
 export const IS_EDGE =
-  'this is an edge node: it keeps no data, is no member of the mesh, and opens no bus port'
-export const NO_SEEDS = 'an edge node cannot found a mesh: name data nodes with --seeds or CLUSTER MEET'
+  'this is an edge node: it stores no data, is not a member of the mesh, and opens no bus port'
+export const NO_SEEDS =
+  'an edge node cannot bootstrap a mesh: specify data nodes with --seeds or CLUSTER MEET'
 
 export function thawed(ms: number, linkedCount: number): string {
-  return `${lasted(ms)} after its pause this node serves again, linked with ${counted(linkedCount, 'data node')}`
+  return `${lasted(ms)} after its pause this node is serving again, connected to ${counted(linkedCount, 'data node')}`
 }
 
 export function edgesChanged({
@@ -16,5 +17,5 @@ export function edgesChanged({
   count,
   gone,
 }: Record<'connected' | 'count' | 'gone', number>): string {
-  return `linked with ${counted(count, 'edge node')}: ${connected} came, ${gone} left or fell silent`
+  return `connected to ${counted(count, 'edge node')}: ${connected} connected, ${gone} left or timed out`
 }

@@ -60,25 +60,29 @@ export function joinedHere(others: Names, learnt: CaughtUp): string {
 }
 
 export function removedHere(): string {
-  return 'the mesh has removed this node, as it did not answer: it joins again and fetches what it missed'
+  return 'the mesh removed this node because it did not respond: rejoining and fetching missed writes'
 }
 
 export function backHere(others: Names, awayMs: number, learnt: CaughtUp): string {
-  const where = others.length === 0 ? 'this node serves again' : `this node is back with ${listed(others)}`
+  const where =
+    others.length === 0 ? 'this node is serving again' : `this node has reconnected to ${listed(others)}`
   return `${where} after ${lasted(awayMs)}${learntText(learnt)}`
 }
 
 /** `isBusy`: a command blocked the event loop, and the peers know that. */
 export function stoodStill(ms: number, isBusy: boolean): string {
   if (isBusy)
-    return `requests had to wait for ${lasted(ms)}: a command ran too long, or the machine is overloaded`
+    return `requests were delayed for ${lasted(ms)}: a command ran too long, or the machine is overloaded`
   return `this node was paused for ${lasted(ms)}: its process was stopped, or got no CPU time`
 }
 
 /** `slotsLeft`: slots that no other node took over in time. */
 export function goodbye(keys: number, slotsLeft: number): string {
-  if (slotsLeft > 0) return `goodbye, but ${counted(slotsLeft, 'slot')} could not be handed over in time`
-  return keys === 0 ? 'nothing to hand over, goodbye' : `handed over ${counted(keys, 'key')}, goodbye`
+  if (slotsLeft > 0)
+    return `shutting down, but ${counted(slotsLeft, 'slot')} could not be handed over in time`
+  return keys === 0
+    ? 'nothing to hand over, shutting down'
+    : `handed over ${counted(keys, 'key')}, shutting down`
 }
 
 function learntText({ keys, ms }: CaughtUp): string {
@@ -90,11 +94,11 @@ export function joined(names: Names, count: number): string {
 }
 
 export function suspected(names: Names): string {
-  return `${subject(names, 'is', 'are')} suspected to have failed: no answers to gossip, though the connection is open`
+  return `${subject(names, 'is', 'are')} suspected to have failed: no replies to gossip, though the connection is open`
 }
 
 export function away(names: Names, consequence: string): string {
-  const sentence = `${subject(names, 'does', 'do')} not answer`
+  const sentence = `${subject(names, 'does', 'do')} not respond`
   return consequence === '' ? sentence : `${sentence}: ${consequence}`
 }
 
@@ -114,23 +118,23 @@ export function lostQuorum(view: MemberView): string {
 }
 
 export function otherSettings(name: string, directives: Names): string {
-  return `${name} has another value of ${listed(directives)} than this node: give all nodes the same`
+  return `${name} has a different value for ${listed(directives)} than this node: set the same value on all nodes`
 }
 
 export function founded(meshId: string): string {
-  return `this node has founded a new mesh, ${meshId}`
+  return `this node has bootstrapped a new mesh, ${meshId}`
 }
 
 export function leftMesh(meshId: string): string {
-  return `this node has left mesh ${meshId}, which was empty or is dissolved, and joins another one without keys`
+  return `this node has left mesh ${meshId}, which was empty or was dissolved, and is joining another one without keys`
 }
 
 export function otherFactor(name: string, own: number, factor: number): string {
-  return `${name} is configured with replication-factor ${own}, but uses that of the mesh: ${factor}`
+  return `${name} is configured with replication-factor ${own}, but uses the mesh's value: ${factor}`
 }
 
 export function newFactor(factor: number): string {
-  return `the replication factor of the mesh is ${factor} now`
+  return `the replication factor of the mesh is now ${factor}`
 }
 
 export function quorumBack(lostMs: number): string {
@@ -155,17 +159,17 @@ export function back(names: Names, { awayMs, caughtUp, isQuorumBack }: Return): 
 }
 
 export function left(names: Names, count: number): string {
-  return `${subject(names, 'has', 'have')} left the mesh in good order: ${goOn(count)}`
+  return `${subject(names, 'has', 'have')} left the mesh gracefully: ${goOn(count)}`
 }
 
 export function removed(names: Names, by: string, silentMs: number, count: number): string {
-  const after = silentMs > 0 ? ` after ${lasted(silentMs)} without an answer` : ''
+  const after = silentMs > 0 ? ` after ${lasted(silentMs)} without a response` : ''
   const rest = count === 1 ? 'only this node is left' : goOn(count)
-  return `${subject(names, 'was', 'were')} removed from the mesh${after}, as ${by} decided: ${rest}`
+  return `${subject(names, 'was', 'were')} removed from the mesh${after}, as decided by ${by}: ${rest}`
 }
 
 function goOn(count: number): string {
-  return count === 1 ? 'this node goes on alone' : `${count} nodes go on`
+  return count === 1 ? 'this node continues alone' : `${count} nodes remain`
 }
 
 function subject(names: Names, one: string, many: string): string {
@@ -174,8 +178,8 @@ function subject(names: Names, one: string, many: string): string {
 
 export function returnedAfterForget(name: string): { text: string; advice: string } {
   return {
-    text: `${name} was still running when it was forgotten, and has returned. If both sides of the split accepted writes to a key, those of one side are lost.`,
+    text: `${name} was still running when it was forgotten, and has returned. If both sides of the partition accepted writes to a key, those of one side are lost.`,
     advice:
-      'Check the data that was written during the split. Run hypercache forget only for a node that is switched off.',
+      'Check the data that was written during the partition. Run hypercache forget only for a node that is powered off.',
   }
 }

@@ -18,35 +18,37 @@ export interface PlacementFacts {
 }
 
 const PHASE_TEXTS = {
-  spread: 'The keys are spread over all nodes. A transaction or script needs its keys in one slot.',
-  spreading: 'The mesh is spreading its keys over all nodes.',
-  gathering: 'The mesh is bringing its keys together, under one primary.',
+  spread: 'The keys are sharded across all nodes. A transaction or script needs its keys in one slot.',
+  spreading: 'The mesh is switching to sharded mode.',
+  gathering: 'The mesh is switching to single-primary mode.',
 }
 
 export function placementText(facts: PlacementFacts): { text: string; advice: string } {
   const { mode, phase, primary, requests, spreadsInMs, standbys } = facts
   if (phase !== 'together') return { text: PHASE_TEXTS[phase], advice: '' }
   const together =
-    primary === null ? 'All keys are together.' : `All keys are together, and ${primary} is their primary.`
+    primary === null
+      ? 'The mesh is in single-primary mode.'
+      : `The mesh is in single-primary mode, and ${primary} is the primary.`
   if (standbys.length === 0) return { text: together, advice: '' }
   const text = `${together} ${listed(standbys)} ${standbys.length === 1 ? 'stands' : 'stand'} by`
   if (mode === 'together')
     return {
-      text: `${text}, because the placement is together.`,
+      text: `${text}, because the placement is set to together.`,
       advice: 'To use their memory, run hypercache placement spread.',
     }
   if (mode === 'spread')
-    return { text: `${text} until all members answer. Then the mesh spreads.`, advice: '' }
+    return { text: `${text} until all members respond. Then the mesh switches to sharded mode.`, advice: '' }
   if (requests.length > 0)
     return {
-      text: `${text}, because clients send requests that need one primary: ${requests.join('; ')}.`,
+      text: `${text}, because clients send requests that need a single primary: ${requests.join('; ')}.`,
       advice:
-        'To keep it so after a restart of all nodes, set the directive placement together. To grow, give the keys of each such ' +
-        'request a common {tag} or a key-groups rule, and run hypercache placement spread --force.',
+        'To keep this mode after a restart of all nodes, set the directive placement together. To scale out, give the keys of ' +
+        'each such request a common {tag} or a key-groups rule, and run hypercache placement spread --force.',
     }
   const when = spreadsInMs === null ? 'some time after its first write' : `in ${lasted(spreadsInMs)}`
   return {
-    text: `${text}. The mesh spreads its keys over all nodes ${when}, unless a request needs one primary.`,
+    text: `${text}. The mesh will shard its keys across all nodes ${when}, unless a request needs a single primary.`,
     advice: 'To decide now, run hypercache placement spread, or hypercache placement together.',
   }
 }
@@ -57,8 +59,8 @@ export function otherPlacement(name: string, own: string, mode: string): string 
 
 export function needsOnePrimary(requests: readonly string[]): string {
   return (
-    `clients have sent requests that need one primary: ${requests.join('; ')}. A spread mesh refuses them, or runs them in ` +
-    'steps. Give the keys of each a common {tag} or a key-groups rule, then repeat this order with force'
+    `clients have sent requests that need a single primary: ${requests.join('; ')}. A sharded mesh refuses them, or runs them ` +
+    'non-atomically. Give the keys of each a common {tag} or a key-groups rule, then repeat this request with force'
   )
 }
 
@@ -68,5 +70,5 @@ export function noRoomTogether(
 ): string {
   const megabytes = (count: number): string => `${Math.ceil(count / 2 ** 20)} MB`
   const lacks = nodes.map(({ missingBytes, name }) => `${name} lacks ${megabytes(missingBytes)}`)
-  return `all keys together take ${megabytes(bytes)}, and ${listed(lacks)}: raise maxmemory, or remove keys`
+  return `the whole dataset takes ${megabytes(bytes)}, and ${listed(lacks)}: raise maxmemory, or remove keys`
 }

@@ -262,7 +262,9 @@ function placeOf(address: string, ownHost: string): string {
 
 function speakerOf({ id }: MeshSettings, log: Log, faults: Faults | null): BusyThread {
   const onError = (error: unknown): void =>
-    log.warning('busy notices are off: peers may take long commands for failures', { error: String(error) })
+    log.warning('busy notices are off: peers may mistake long commands for failures', {
+      error: String(error),
+    })
   return new BusyThread({
     id,
     sharesLoop: (address) => addressesHere.has(address),

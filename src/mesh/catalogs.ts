@@ -106,7 +106,7 @@ export class MeshCatalogs {
     const { clock, node, settings, wake } = this.#parts
     if (settings.edgeUser !== undefined)
       return session.writer.error(
-        `NOPERM this node has only an edge key, so it changes no user or setting of the mesh: send ${name} to a data node`,
+        `NOPERM this node has only an edge key, so it cannot change users or settings of the mesh: send ${name} to a data node`,
       )
     const untilMs = clock.monotonicMs() + (mayWait ? WAIT_MS : 0)
     let place: ReplyPlaceholder | undefined
@@ -121,7 +121,7 @@ export class MeshCatalogs {
       if (this.hasMajority && isReady?.() !== false) {
         const made = make()
         if (Buffer.isBuffer(made)) return reply(made)
-        const unconfirmed = `TIMEOUT ${name} has changed this node, but no majority has confirmed it in time: send it again`
+        const unconfirmed = `TIMEOUT ${name} has changed this node, but no majority has acknowledged it in time: send it again`
         this.share(catalog, made.entries, (isConfirmed) =>
           reply(isConfirmed ? made.reply : errorReply(unconfirmed)),
         )
@@ -130,7 +130,7 @@ export class MeshCatalogs {
       } else if (clock.monotonicMs() >= untilMs)
         reply(
           errorReply(
-            `NOREPLICAS ${name} changes all nodes, and no majority of them is in reach: nothing was changed. Run hypercache status`,
+            `NOREPLICAS ${name} changes all nodes, and no majority of them is reachable: nothing was changed. Run hypercache status`,
           ),
         )
       // A client that has gone may have sent a later change since.

@@ -178,7 +178,7 @@ export class ChangedKeys implements TrackingPeers {
     if (isUrgent)
       return feed?.number === number ? this.#send(feed, from, correlation) : from.answer(correlation, [true])
     if (feed?.request !== undefined)
-      feed.request.from.fail(feed.request.correlation, 'a later request has come')
+      feed.request.from.fail(feed.request.correlation, 'superseded by a later request')
     if (feed?.number !== number || isFirst) {
       feed = { number, names: new ByteWriter(), hasGap: true, request: undefined, sinceMs: 0 }
       this.#feeds.set(from.peer.id, feed)

@@ -101,7 +101,7 @@ export class MeshDirectives implements DirectivePeers {
   }
 
   /** Takes all entries each time, so that a value that had to wait for another one is taken with it. */
-  adopt(cause = 'CONFIG SET at another node has changed directives'): void {
+  adopt(cause = 'directives changed by CONFIG SET on another node'): void {
     const { config, log } = this.#parts.node.state
     const texts = new Map<Directive, string>()
     const ignored: Directive[] = []
@@ -117,7 +117,10 @@ export class MeshDirectives implements DirectivePeers {
     // An import has log lines of its own.
     if (names.some((name) => name !== 'import-until')) log.notice(cause, { directives: names.join(' ') })
     if (problem !== undefined && names.length + ignored.length > 0)
-      log.warning('this node cannot follow the mesh: set both directives with one CONFIG SET', { problem })
+      log.warning(
+        'this node cannot apply the mesh-wide configuration: set both directives with one CONFIG SET',
+        { problem },
+      )
   }
 
   #updateRecord(row: Directive, override: CatalogEntry): ConfigRecord {
@@ -171,7 +174,7 @@ export class MeshDirectives implements DirectivePeers {
   #onSuperseded(row: Directive, override: CatalogEntry): void {
     const { clock, node } = this.#parts
     const { config, log, users } = node.state
-    log.notice('the configuration has changed, and wins over an older CONFIG SET', { directive: row.name })
+    log.notice('the configuration has changed and overrides an older CONFIG SET', { directive: row.name })
     if (row.name !== 'requirepass' || config.text('requirepass') === '') return
     // If the default user has ACL rules of its own, CONFIG SET has put the old password there too.
     if (admits(users.default, Buffer.from(override.source!, 'latin1')))

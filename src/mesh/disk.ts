@@ -62,7 +62,7 @@ export class MeshDisk implements OutputGate {
     disk.addCatalog(
       'directives',
       directives.catalog,
-      () => directives.adopt('the disk has the values of CONFIG SET'),
+      () => directives.adopt('restored CONFIG SET values from disk'),
       secrets,
     )
     disk.hasPeers = () => roles.hasPeers
@@ -128,7 +128,7 @@ export class MeshDisk implements OutputGate {
     const look = (): void => {
       if (link.turnedAway === 'identity')
         throw new DiskFailure(
-          `the files in ${this.disk.figures.path} are a copy of those of the node at ${address}, which runs: give a new node an empty folder`,
+          `the files in ${this.disk.figures.path} are a copy of those of the node at ${address}, which is running: give a new node an empty directory`,
         )
       if (link.state !== 'closed' && clock.monotonicMs() < untilMs) return clock.after(PROBE_LOOK_MS, look)
       link.close('dropped')

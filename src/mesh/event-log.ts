@@ -268,17 +268,17 @@ const OF_PEERS: Readonly<Record<string, string>> = {
   peer_alive: 'is alive again',
   peer_suspect: 'is suspected to have failed',
   peer_dead: 'is considered dead',
-  peer_left: 'has announced that it leaves',
+  peer_left: 'has announced that it is leaving',
   peer_updated: 'has updated its record',
   peer_evicted: 'is forgotten',
-  member_forgotten: 'will not return, as an operator says',
+  member_forgotten: 'was declared permanently lost by an operator',
   udp_blocked: 'cannot be reached over UDP: TCP is used instead',
   udp_restored: 'can be reached over UDP again',
 }
 
 const OF_MEMBERS: Readonly<Record<string, string>> = {
-  member_joined: 'wants to join the mesh',
-  member_weakly_up: 'is let in while other nodes are unreachable',
+  member_joined: 'is joining the mesh',
+  member_weakly_up: 'is admitted while other nodes are unreachable',
   member_up: 'is a member of the mesh',
   member_left: 'is leaving the mesh',
   member_exited: 'has handed over its slots',
@@ -297,20 +297,22 @@ function gossipText(event: GossipEvent, names: NodeNames): string | undefined {
   if ('id' in event) return `${names.of(event.id)} ${OF_PEERS[event.type]}`
   switch (event.type) {
     case 'leader_changed':
-      return event.to === undefined ? 'the mesh has no leader' : `${names.of(event.to)} leads the mesh`
+      return event.to === undefined
+        ? 'the mesh has no leader'
+        : `${names.of(event.to)} is the leader of the mesh`
     case 'split_brain_decided':
       return names.in(
-        `this node has decided the split: ${event.decision.action}, because ${event.decision.reason}`,
+        `this node has resolved the partition: ${event.decision.action}, because ${event.decision.reason}`,
       )
     case 'self_downed':
     case 'self_removed':
       return 'the mesh has removed this node'
     case 'self_reborn':
-      return 'this node joins again'
+      return 'this node is rejoining'
     case 'self_left':
       return 'this node has left the mesh'
     case 'id_conflict':
-      return `another process at ${event.record.address} has the name of this node: give each node its own --id`
+      return `another process at ${event.record.address} has the same name as this node: give each node its own --id`
     case 'key_worn':
       return 'the gossip key has encrypted too many packets: change it'
     default:

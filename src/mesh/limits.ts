@@ -43,17 +43,17 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'forwards',
-    beyond: 'waits for room; after some seconds refused with -TRYAGAIN before anything is run',
+    beyond: 'waits for capacity; after a few seconds refused with -TRYAGAIN before anything is run',
     read: ({ forwards }) => [forwards.count, forwards.limits.countMax, forwards.counters.delayed],
   },
   {
     name: 'forward-bytes',
-    beyond: 'waits for room; after some seconds refused with -TRYAGAIN before anything is run',
+    beyond: 'waits for capacity; after a few seconds refused with -TRYAGAIN before anything is run',
     read: ({ forwards }) => [forwards.bytes, forwards.limits.bytesMax, forwards.counters.delayed],
   },
   {
     name: 'forward-long-bytes',
-    beyond: 'waits for room; a client with many long requests in flight waits earlier',
+    beyond: 'waits for capacity; a client with many long requests in flight waits earlier',
     read: ({ forwards }) => [forwards.flow.bytes, forwards.flow.limits.totalBytes, forwards.counters.delayed],
   },
   {
@@ -66,7 +66,8 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'fetched-replies-bytes',
-    beyond: 'long replies wait at their primaries; a client that reads nothing for 10 s meanwhile is closed',
+    beyond:
+      'long replies wait at their primaries; a client that reads nothing for 10 s meanwhile is disconnected',
     read: ({ forwards: { fetcher } }) => [
       fetcher.room.bytes,
       fetcher.limits.heldBytes,
@@ -84,7 +85,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'snapshot-bytes',
-    beyond: 'the export that is too far behind the writers fails; writers never wait',
+    beyond: 'an export that falls too far behind the writers fails; writers never wait',
     read: ({ node: { snapshots } }) => [
       snapshots.heldBytes,
       snapshots.limits.bytesMax,
@@ -93,7 +94,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'evaluated-scripts',
-    beyond: 'scripts that were not used lately are evicted',
+    beyond: 'scripts that were not used recently are evicted',
     read: ({ node }) => {
       const { cache } = node.state.scripting
       return [cache.evictableCount, EVICTABLE_COUNT_MAX, cache.evictedCount]
@@ -111,7 +112,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'long-script-held-bytes',
-    beyond: 'links are not read until the script has ended',
+    beyond: 'links are not read until the script has finished',
     read: ({ node }) => {
       const { pause } = node.state
       return [pause.bytes, pause.bytesMax, pause.overflowCount]
@@ -119,7 +120,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'refused-scripts',
-    beyond: 'the script that was refused first may run again',
+    beyond: 'the oldest blocklisted script is allowed to run again',
     read: ({ node }) => {
       const { refused } = node.state.scripting
       return [refused.list().length, REFUSED_COUNT_MAX, refused.droppedCount]
@@ -127,7 +128,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'waits-elsewhere',
-    beyond: 'refused before it waits',
+    beyond: 'refused instead of blocking',
     read: ({ routing: { waits } }) => {
       const { remote } = waits
       return [remote.count, remote.limits.countMax, remote.counters.refused]
@@ -135,7 +136,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'waits-served-per-peer',
-    beyond: 'refused before it waits',
+    beyond: 'refused instead of blocking',
     read: ({ routing: { waits } }) => {
       const { served } = waits
       return [served.countOfBusiest, served.limits.perPeerMax, served.counters.refused]
@@ -152,7 +153,7 @@ const ROWS: readonly Row[] = [
   {
     name: 'uncommitted-keys',
     beyond:
-      'the keys of a transaction or script are repaired one by one: if its primary fails just then, a part of it may last',
+      'the keys of a transaction or script are repaired one by one: if its primary fails at that moment, it may be partially applied',
     read: ({ atomic: { tails } }) => [tails.keyCount, tails.limits.keysMax, tails.counters.givenUp],
   },
   {
@@ -272,7 +273,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'repair-queue',
-    beyond: 'forgotten: the next comparison finds it again',
+    beyond: 'dropped: the next comparison finds it again',
     read: ({ replication: { repairs } }) => [
       repairs.queuedCount,
       repairs.limits.queuedMax,
@@ -290,12 +291,12 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'tombstones',
-    beyond: 'the oldest are forgotten, and counted',
+    beyond: 'the oldest are dropped and counted',
     read: ({ tombstones }) => [tombstones.count, tombstones.limits.countMax, tombstones.counters.dropped],
   },
   {
     name: 'tombstone-bytes',
-    beyond: 'the oldest are forgotten, and counted',
+    beyond: 'the oldest are dropped and counted',
     read: ({ tombstones }) => [
       tombstones.usedBytes(),
       tombstones.limits.bytesMax,
@@ -321,7 +322,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'gossip-rumours',
-    beyond: 'the most often sent rumour is dropped',
+    beyond: 'the most often sent rumor is dropped',
     read: ({ membership }) => {
       const { broadcastsWaiting, config, counters } = membership.life.swim
       return [broadcastsWaiting, config.broadcastsMax, counters.broadcastsDropped]

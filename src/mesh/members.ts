@@ -131,7 +131,7 @@ export class MeshMembers {
             isAlive && nodeMeta.isSeedless ? record.address : [],
           ),
         receiverAt: (peerAddress) => parts.pool.idAt(peerAddress),
-        onListenerError: (error) => ports.onError('an event of gossip', error),
+        onListenerError: (error) => ports.onError('a gossip event', error),
         onHeartbeatMissed: () => idleMode.end(),
         ...(ports.placeOf && { placeOf: ports.placeOf }),
         ...membership,

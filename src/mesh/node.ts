@@ -273,7 +273,7 @@ export class MeshNode implements MeshParts {
     else this.edge.start(seeds)
     const { silentSeeds } = this.membership
     const awaited = { seeds: silentSeeds.join(', ') }
-    if (silentSeeds.length > 0) this.node.state.log.notice('looking for the nodes of the mesh', awaited)
+    if (silentSeeds.length > 0) this.node.state.log.notice('discovering the nodes of the mesh', awaited)
     this.disk?.onStarted()
     this.#workedMs = this.clock.monotonicMs()
     this.#tick()

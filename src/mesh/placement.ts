@@ -39,7 +39,7 @@ const EXAMPLES_MAX = 5
 /** After a find the guard rests: briefly while it collects examples, then for long. */
 const [SHORT_RESTS, SHORT_REST_MS, LONG_REST_MS] = [30, 1000, 3_600_000]
 const QUERY_MS = 250
-const NO_MEMBER = 'this node is no member of the mesh: ask a node that stores data'
+const NO_MEMBER = 'this node is not a member of the mesh: send the request to a data node'
 
 interface Finds {
   readonly lastMs: number
@@ -119,7 +119,7 @@ export class MeshPlacement {
     const { members } = this.#parts
     const reports = nodes.map(({ id, name }) => ({ id, name, figures: outputOf(replies.get(id))?.figures }))
     const silent = reports.find(({ figures }) => figures === undefined)
-    if (silent !== undefined) return `${silent.name} does not answer: wait until the mesh is ok`
+    if (silent !== undefined) return `${silent.name} does not respond: wait until the mesh is ok`
     const bytes = reports.reduce((sum, { figures }) => sum + figures!.usedBytes, 0) / members.placement.copies
     const ownerIds = members.togetherIds
     const small = reports.filter(

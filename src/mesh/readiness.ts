@@ -29,7 +29,7 @@ export interface ReadinessParts extends MeshParts {
 const WAITING_MS = 5000
 /** A primary whose recovery has made no progress for so long does not serve: requests wait three seconds. */
 const STALLED_MS = 2000
-export const NOT_SERVING = 'this node does not serve'
+export const NOT_SERVING = 'this node is not serving'
 
 export class MeshReadiness {
   /** This node is the primary of slots that it has not served for a while. */

@@ -148,7 +148,7 @@ export class RollCall {
   get refusal(): string | undefined {
     const names = this.#missingNames
     if (names === '') return undefined
-    return `LOADING the mesh waits for the data of ${names.replace(/[^ -~]/g, '?')}: run hypercache status`
+    return `LOADING the mesh is waiting for the data of ${names.replace(/[^ -~]/g, '?')}: run hypercache status`
   }
 
   /** Empty while requests should wait instead of being refused. */

@@ -75,12 +75,12 @@ export class SecretFile {
         this.#keys.all[known.indexOf(line)] ?? edgeKeyIn(line) ?? meshKeyOf(await stretched(line, config)),
       )
     if (all[0]!.edgeUser !== this.#keys.first!.edgeUser)
-      throw new Error('it would give this node the rights of another user, which needs a restart')
+      throw new Error('it would give this node the permissions of another user, which needs a restart')
     const refusal = config.assign(findDirective('mesh-secret')!, text, 'secret-file')
     if (refusal !== undefined) throw new Error(refusal)
     this.#timers.guard(() => this.#keys.replace(all))()
     const { ids } = this.#keys
-    const sentence = `mesh-secret-file was read again: this node uses the key ${ids[0]} and accepts ${ids.join(', ')}`
+    const sentence = `mesh-secret-file was reloaded: this node uses the key ${ids[0]} and accepts ${ids.join(', ')}`
     this.#log.report('notice', 'keys-reloaded', sentence)
   }
 

@@ -63,6 +63,6 @@ export function meshPassword(config: Config): string {
 export function passwordNotice(config: Config): string | undefined {
   if (config.text('mesh-secret') !== '') return undefined
   return meshPassword(config) === ''
-    ? 'requirepass now protects the client port, but not the bus port: until all nodes are started with a password or a mesh-secret, any program on this machine can join the mesh. A node that is started with the password needs mesh-password "" to join, which CONFIG REWRITE writes if this node has peers'
-    : 'requirepass was changed for clients only: nodes of this mesh go on proving the password they were started with. A node that is started with the new one needs the former one as mesh-password, which CONFIG REWRITE writes if this node has peers'
+    ? 'requirepass now protects the client port, but not the bus port: until all nodes are started with a password or a mesh-secret, any process on this machine can join the mesh. A node that is started with the password needs mesh-password "" to join, which CONFIG REWRITE writes if this node has peers'
+    : 'requirepass was changed for clients only: nodes of this mesh still authenticate with the password they were started with. A node that is started with the new one needs the previous one as mesh-password, which CONFIG REWRITE writes if this node has peers'
 }

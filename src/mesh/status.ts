@@ -34,7 +34,7 @@ import type { MeshNode as MeshNodeMachine } from './node.ts'
 import { handOffOf, slotStateOf } from './rebalance-status.ts'
 import { ORDINARY_POINTS, weightOf } from './settings.ts'
 
-const NO_MEMBER = 'an edge node is no member of the mesh'
+const NO_MEMBER = 'an edge node is not a member of the mesh'
 
 export class MeshStatus implements MeshInterface {
   readonly isOn = true
@@ -172,7 +172,7 @@ export class MeshStatus implements MeshInterface {
   }
 
   explainSplit(): string {
-    if (this.#mesh.settings.isEdge) return `${NO_MEMBER}: the data nodes decide a split`
+    if (this.#mesh.settings.isEdge) return `${NO_MEMBER}: the data nodes resolve partitions`
     return this.#mesh.eventLog.names.in(this.#mesh.membership.explain())
   }
 
@@ -314,7 +314,7 @@ export class MeshStatus implements MeshInterface {
   #explain(slot: number, role: number, primaryId: string | undefined): string {
     const { roles } = this.#mesh
     if (role === SERVING && roles.isLapsed(slot))
-      return 'this node is the primary of the slot, but too few other owners answer for a quorum'
+      return 'this node is the primary of the slot, but too few other owners respond for a quorum'
     if (role === SERVING) return 'this node is the primary of the slot and has recovered it'
     if (role === RECOVERING)
       return 'this node is the primary of the slot and is recovering it from the other owners: requests wait'

@@ -64,7 +64,7 @@ export class StoredSecrets implements CatalogCodec {
     const source = unseal(entry.source, this.#keys)
     if (source !== undefined) return { ...entry, source }
     this.#ports.log.warning(
-      'a secret of CONFIG SET cannot be restored from the disk, because the mesh-secret is missing or has changed: unless a running node still has it, the configured value applies',
+      'a secret set by CONFIG SET cannot be restored from the disk, because the mesh-secret is missing or has changed: unless a running node still has it, the configured value applies',
       { directive: entry.name },
     )
     return undefined

@@ -33,7 +33,7 @@ export class UsedSignatures {
     mesh?.handlers.bind('signature', (from, { correlation, fields }) => {
       const novelty = this.#note(fields[0] as number, Buffer.from(fields[1] as Uint8Array))
       if (novelty === 'new' || novelty === 'used') from.answer(correlation, [novelty === 'new'])
-      else from.fail(correlation, 'the signature cannot be remembered')
+      else from.fail(correlation, 'the signature cannot be recorded')
     })
   }
 

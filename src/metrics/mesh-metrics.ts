@@ -11,9 +11,9 @@ export const metrics = {
   ready: { help: '1 when this node serves clients.' },
   nodes: { label: 'state', help: 'Nodes of the mesh as this node sees it.' },
   converged: { help: '1 when all reachable nodes agree on the members of the mesh.' },
-  edge_nodes: { help: 'Nodes without data that are linked with this node.' },
-  membership_epoch: { help: 'Rises with every node that joins.' },
-  replication_factor: { help: 'Copies of a key.' },
+  edge_nodes: { help: 'Edge nodes connected to this node.' },
+  membership_epoch: { help: 'Increases with every node that joins.' },
+  replication_factor: { help: 'Number of copies of each key.' },
   slots: {
     label: 'state',
     help: 'Slots of this node. acting: it is their primary; unsettled: it is their primary and recovers them; missing: importing; handing_over: migrating.',
@@ -26,7 +26,7 @@ export const metrics = {
   gossip_packets_dropped_total: {
     label: 'reason',
     sequence: DROP_REASONS,
-    help: 'Gossip packets that this node dropped: from unknown nodes, damaged, repeated, or too many.',
+    help: 'Gossip packets that this node dropped: from unknown nodes, corrupt, repeated, or too many.',
   },
   member_failures_total: {
     label: 'became',
@@ -34,7 +34,7 @@ export const metrics = {
   },
   hints_total: {
     label: 'result',
-    help: 'Hinted handoff: keys remembered for unreachable owners, and what became of them; dropped: no room, or refused by the owner.',
+    help: 'Hinted handoff: keys recorded for unreachable owners, by outcome; dropped: limit reached, or refused by the owner.',
   },
   read_repairs_total: {
     label: 'result',
@@ -46,20 +46,20 @@ export const metrics = {
   batches_sent_total: { help: 'Batches of writes sent to other owners.' },
   batches_unconfirmed_total: {
     label: 'result',
-    help: 'Batches that an owner did not confirm: too late, refused in part, or not sent because it was unreachable.',
+    help: 'Batches that an owner did not acknowledge: too late, refused in part, or not sent because it was unreachable.',
   },
-  effects_applied_total: { help: 'Writes of other nodes applied here.' },
-  effects_gaps_total: { help: 'Writes of other nodes that follow a write missing here.' },
-  effects_refused_total: { label: 'reason', help: 'Writes of other nodes refused here.' },
+  effects_applied_total: { help: 'Replicated writes applied on this node.' },
+  effects_gaps_total: { help: 'Replicated writes that depend on a write this node is missing.' },
+  effects_refused_total: { label: 'reason', help: 'Replicated writes refused by this node.' },
   doubts_total: {
     label: 'result',
-    help: 'Writes not confirmed in time: confirmed later, or answered with -TIMEOUT.',
+    help: 'Writes not committed in time: committed later, or failed with -TIMEOUT.',
   },
   requests_forwarded_total: {
     label: 'result',
-    help: 'Requests of clients forwarded to the primary of their key.',
+    help: 'Client requests forwarded to the primary of their key.',
   },
-  lease_reads_total: { help: 'Reads that this node has answered as a replica, under a lease.' },
+  lease_reads_total: { help: 'Reads that this node has served as a replica, under a lease.' },
   leases: {
     label: 'role',
     help: 'Leases that this node holds as a replica, and that it has granted as a primary.',
@@ -84,7 +84,7 @@ export const metrics = {
     help: 'Nodes with an open circuit breaker: they get no requests for now, as they did not reply.',
   },
   circuits_opened_total: { help: 'How often a circuit breaker opened.' },
-  links_silent_total: { help: 'Links closed because the other node was silent.' },
+  links_silent_total: { help: 'Links closed because the other node was unresponsive.' },
   rebalance_keys_total: {
     label: 'direction',
     sequence: ['in', 'out', 'pushed'],
@@ -96,15 +96,15 @@ export const metrics = {
   },
   rebalance_slots_total: { label: 'result', help: 'Slots fetched from other owners, by result.' },
   entries_oversized_total: {
-    help: 'Entries that no frame could carry to another owner. Writes that would make one are refused, so any is a defect.',
+    help: 'Entries too large to send to another owner. Writes that would create one are refused, so a nonzero value indicates a bug.',
   },
   rebalances_total: { help: 'Rebalances in which this node has received all slots it had gained.' },
-  rebalance_seconds_total: { scale: 0.001, help: 'Total time of these rebalances.' },
-  rebalance_last_seconds: { scale: 0.001, help: 'Time of the last rebalance.' },
+  rebalance_seconds_total: { scale: 0.001, help: 'Total duration of completed rebalances.' },
+  rebalance_last_seconds: { scale: 0.001, help: 'Duration of the last rebalance.' },
   rebalance_places_total: { label: 'place', help: 'Slots that this node has gained and lost as an owner.' },
   rebalance_waited_milliseconds_total: {
     label: 'why',
-    help: 'Time for which rebalancing paused: at the limit of bytes per second, or to give way to clients.',
+    help: 'Time for which rebalancing paused: at the rate limit, or to yield to clients.',
   },
   repair_cycles_total: { label: 'result', help: 'Comparisons with another owner (anti-entropy), by result.' },
   repair_keys_total: { label: 'direction', help: 'Keys repaired here, and at other owners.' },
@@ -114,14 +114,14 @@ export const metrics = {
   scrub_last_pass_seconds: { scale: 0.001, help: 'How long the latest pass of the scrub took.' },
   scrub_keys_total: {
     label: 'result',
-    help: 'Keys whose values the scrub found equal at all owners, or skipped because an owner was absent or behind.',
+    help: 'Keys whose values the scrub found equal on all owners, or skipped because an owner was absent or behind.',
   },
   scrub_mismatches_total: {
     label: 'result',
     help: 'Keys whose copies had different values under one version, by what the scrub did.',
   },
   scrub_unresolved_keys: { help: 'Keys whose copies still differ, and need an operator.' },
-  tombstones: { help: 'Tombstones: removed keys that are remembered.' },
+  tombstones: { help: 'Tombstones kept for deleted keys.' },
   tombstones_gone_total: {
     label: 'result',
     help: 'Tombstones purged: at their age limit, or early because there were too many.',
@@ -167,16 +167,16 @@ export const meshMetrics: readonly Metric[] = [
   {
     name: 'hint_bytes',
     kind: 'gauge',
-    help: 'Size of these hints.',
+    help: 'Size of the stored hints.',
     read: hintsByOwner('bytes'),
   },
   {
     name: 'limit_now',
     kind: 'gauge',
-    help: 'Present size of everything that can grow (docs/run/limits.md).',
+    help: 'Current size of each bounded resource (docs/run/limits.md).',
     read: bounds('now'),
   },
-  { name: 'limit_most', kind: 'gauge', help: 'The limit of each.', read: bounds('most') },
+  { name: 'limit_most', kind: 'gauge', help: 'Limit of each bounded resource.', read: bounds('most') },
   {
     name: 'limit_shed_total',
     kind: 'counter',

@@ -107,13 +107,13 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'info',
     kind: 'gauge',
-    help: 'Always 1; its labels say which version runs here, and under which name.',
+    help: 'Always 1; the labels give the version and the node name.',
     read: ({ node }) => [{ value: 1, labels: { version: VERSION, node: node.mesh.nodes()[0]!.name } }],
   },
   {
     name: 'start_time_seconds',
     kind: 'gauge',
-    help: 'When the node was started, in seconds since 1970.',
+    help: 'When the node was started, in seconds since the Unix epoch.',
     read: ({ node }) => one(Math.floor(node.startedMs / 1000)),
   },
   {
@@ -125,20 +125,20 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'certificate_reload_failed',
     kind: 'gauge',
-    help: '1: the files for TLS have changed and cannot be used, so the old certificate is still in use. Only with TLS.',
+    help: '1: the TLS files have changed and cannot be used, so the old certificate is still in use. Only with TLS.',
     read: ({ node: { certificates } }) =>
       certificates === undefined ? [] : one(Number(certificates.problem !== '')),
   },
   {
     name: 'command_duration_seconds',
     kind: 'histogram',
-    help: 'Time commands ran, except those of operators. For a forwarded one: the time until its reply.',
+    help: 'Command execution time, excluding admin commands. For a forwarded command: the time until its reply.',
     read: durations,
   },
   {
     name: 'request_duration_seconds',
     kind: 'histogram',
-    help: 'Time clients of this node waited for the replies to GET, SET and DEL, including the quorum and other nodes; of pipelined requests only the last one.',
+    help: 'Client latency of GET, SET and DEL, including the quorum and other nodes; for pipelined requests only the last one.',
     read: answerTimes,
   },
   {
@@ -156,7 +156,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'errors_total',
     kind: 'counter',
-    help: 'Error replies by their first word.',
+    help: 'Error replies by error code.',
     read: ({ node }) => oneEach('code', node.statistics.errors),
   },
   {
@@ -207,7 +207,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'cpu_seconds_total',
     kind: 'counter',
-    help: 'Processor time of the process.',
+    help: 'CPU time of the process.',
     read: ({ node }) => {
       const { cpuSystemSeconds, cpuUserSeconds } = node.ports.readProcess()
       return oneEach('mode', Object.entries({ user: cpuUserSeconds, system: cpuSystemSeconds }))
@@ -225,7 +225,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'connections_total',
     kind: 'counter',
-    help: 'Connections of clients, accepted and refused.',
+    help: 'Client connections, accepted and refused.',
     read: ({ node: { connectionStats } }) =>
       oneEach(
         'result',
@@ -238,7 +238,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'http_connections_total',
     kind: 'counter',
-    help: 'Connections to the HTTP port without a request, closed to make room for others or refused because there was none.',
+    help: 'Idle HTTP connections closed to admit new ones, or refused at the connection limit.',
     read: ({ node }) => oneEach('result', Object.entries(node.httpPlaces ?? { displaced: 0, refused: 0 })),
   },
   {
@@ -287,7 +287,7 @@ export const diskMetrics: readonly Metric[] = [
   {
     name: 'disk_bytes',
     kind: 'gauge',
-    help: 'The snapshot, the log, and the free room beside them.',
+    help: 'Size of the snapshot and the log, and free disk space.',
     read: ofDisk((disk) =>
       oneEach(
         'part',
@@ -298,7 +298,7 @@ export const diskMetrics: readonly Metric[] = [
   {
     name: 'disk_trouble',
     kind: 'gauge',
-    help: '1 while the disk is nearly full, damaged files are kept aside, or the last snapshot has failed.',
+    help: '1 while the disk is nearly full, corrupt files are quarantined, or the last snapshot has failed.',
     read: ofDisk(({ damagedFiles, failuresInARow, isFull }) =>
       oneEach(
         'kind',

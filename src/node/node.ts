@@ -247,7 +247,7 @@ export class Node {
     if (evicted.length === 0) return
     const fields = { count: evicted.length, largest: evicted[0]!.connection.remoteAddress }
     log.warning(
-      'the largest clients are closed, because all together need more than maxmemory-clients: raise it',
+      'closing the largest clients because total client memory exceeds maxmemory-clients: raise it',
       fields,
     )
     connectionStats.evictedClients += evicted.length
@@ -263,7 +263,7 @@ export class Node {
     state.log.notice(
       isImporting
         ? 'an import has suspended expiry and eviction'
-        : 'expiry and eviction go on after an import',
+        : 'expiry and eviction resumed after an import',
     )
   }
 

@@ -16,7 +16,7 @@ export function packageFoldersOf(inputs) {
 export function licenceOf(folder) {
   const { name, version } = manifestOf(folder)
   const files = readdirSync(folder).filter((file) => /^(?:licen[cs]e|notice)/i.test(file))
-  if (files.length === 0) throw new Error(`${name} has no licence file`)
+  if (files.length === 0) throw new Error(`${name} has no license file`)
   return [`== ${name} ${version}\n`, ...files.map((file) => readFileSync(`${folder}/${file}`, 'utf8'))].join(
     '\n',
   )

@@ -43,7 +43,7 @@ export class Placement {
   readonly #numbers: ReadonlyMap<string, number>
 
   constructor(members: readonly string[], copies: number, owners: Uint16Array, rules = '') {
-    if (owners.length !== SLOT_COUNT * copies) throw new Error('a placement covers every slot')
+    if (owners.length !== SLOT_COUNT * copies) throw new Error('a placement must cover every slot')
     this.members = members
     this.copies = copies
     this.owners = owners

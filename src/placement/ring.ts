@@ -63,9 +63,9 @@ function plainPlacementOf(members: readonly PlacementMember[], options: RingOpti
   const { replicationFactor } = options
   const virtualNodes = options.virtualNodes ?? defaultVirtualNodes(replicationFactor)
   if (!(replicationFactor >= 1 && replicationFactor <= REPLICATION_MAX && replicationFactor % 1 === 0)) {
-    throw new Error(`a replication factor is a whole number from 1 to ${REPLICATION_MAX}`)
+    throw new Error(`a replication factor must be an integer from 1 to ${REPLICATION_MAX}`)
   }
-  if (!(virtualNodes >= 1)) throw new Error('a member has at least one point')
+  if (!(virtualNodes >= 1)) throw new Error('a member must have at least one point')
   if (options.isTogether === true) return togetherPlacement(members, replicationFactor)
   const topology = topologyOf(members)
   const copies = Math.min(replicationFactor, topology.ids.length)

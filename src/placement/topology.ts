@@ -26,7 +26,8 @@ export const MEMBERS_MAX = 65535
 
 export function topologyOf(given: readonly PlacementMember[]): Topology {
   for (const { id, weight } of given) {
-    if (!(weight >= 0 && weight < Infinity)) throw new Error(`the weight of ${id} is not a number from 0 up`)
+    if (!(weight >= 0 && weight < Infinity))
+      throw new Error(`the weight of ${id} is not a non-negative number`)
   }
   const members = given.filter(({ weight }) => weight > 0).sort((a, b) => (a.id < b.id ? -1 : 1))
   if (members.length > MEMBERS_MAX) throw new Error(`more than ${MEMBERS_MAX} members hold data`)
@@ -38,7 +39,7 @@ export function topologyOf(given: readonly PlacementMember[]): Topology {
   const zoneSizes: number[] = []
   const dcSizes: number[] = []
   for (const [number, { id, zone, dc }] of members.entries()) {
-    if (number > 0 && members[number - 1]!.id === id) throw new Error(`two members are called ${id}`)
+    if (number > 0 && members[number - 1]!.id === id) throw new Error(`two members are named ${id}`)
     const dcNumber = numberFor(dcs, dc)
     const zoneNumber = numberFor(zones, `${dcNumber} ${zone}`)
     dcOf[number] = dcNumber

@@ -29,7 +29,7 @@ export async function checkDisk(argv: readonly string[]): Promise<void> {
     return reportErrors([`usage: hypercache check PATH [${FIX}]`])
   const hasManifest = (path: string): boolean => MANIFEST_NAMES.some((name) => existsSync(join(path, name)))
   const path = [given, join(given, 'appendonlydir')].find(hasManifest)
-  if (path === undefined) return reportErrors([`${given} holds no manifest: name the dir of one node`])
+  if (path === undefined) return reportErrors([`${given} holds no manifest: specify the dir of one node`])
   const mayFix = argv.includes(FIX)
   const folder = new RealFolder(path, unguarded, !mayFix)
   try {
@@ -43,30 +43,30 @@ export async function checkDisk(argv: readonly string[]): Promise<void> {
 async function check(folder: RealFolder, mayFix: boolean): Promise<boolean> {
   const { current: manifest, unreadable } = new ManifestCopies(folder)
   if (manifest === undefined)
-    throw new DiskFailure(`both copies of the manifest in ${folder.path} are damaged: restore a backup`)
+    throw new DiskFailure(`both copies of the manifest in ${folder.path} are corrupt: restore a backup`)
   say(ownerText(folder.path, manifest))
-  for (const name of unreadable) say(`${name} is missing or damaged. The next start writes it again.`)
+  for (const name of unreadable) say(`${name} is missing or corrupt. The next start rewrites it.`)
   const { cut, damage } = readAll(folder, manifest)
   if (damage === undefined) {
     say(
       cut?.isTorn
-        ? `${cut.name} has a torn end, with no synced write in it. The next start cuts it off.`
-        : 'The files are sound.',
+        ? `${cut.name} has a torn tail, with no synced write in it. The next start truncates it.`
+        : 'The files are intact.',
     )
     return true
   }
   say(`Damage: ${damage}.`)
   if (mayFix && cut !== undefined) return fix(folder, manifest, cut)
   if (mayRefill(manifest))
-    say('Start the node: it keeps these files aside, and fetches its keys from the others.')
+    say('Start the node: it quarantines these files and fetches its keys from the others.')
   else if (cut === undefined)
-    say('Move the folder away, start the node, and bring a backup in with hypercache import.')
-  else say(`To give up all writes from there on, run: hypercache check ${folder.path} ${FIX}`)
+    say('Move the directory away, start the node, and restore a backup with hypercache import.')
+  else say(`To discard all writes from that point on, run: hypercache check ${folder.path} ${FIX}`)
   return false
 }
 
 function ownerText(path: string, { owner, roll }: Manifest): string {
-  const node = owner.id === '' ? 'a node without a mesh' : owner.name
+  const node = owner.id === '' ? 'a standalone node' : owner.name
   const mesh =
     roll &&
     ` Its mesh ${meshIdText(roll.meshId)} has data at ${listed(roll.holders.map(({ name }) => name))}.`
@@ -79,7 +79,7 @@ function readAll(folder: RealFolder, manifest: Manifest): Findings {
     const next = records.next()
     if (!next.done) bytes += next.value.end - next.value.start
     else {
-      say(`Whole: ${counted(count, 'record')} with ${humanBytes(bytes)}.`)
+      say(`Intact: ${counted(count, 'record')} with ${humanBytes(bytes)}.`)
       return next.value
     }
   }
@@ -89,6 +89,6 @@ async function fix(folder: RealFolder, manifest: Manifest, cut: Cut): Promise<bo
   for (const name of manifest.logs.map(logName))
     copyFileSync(join(folder.path, name), join(folder.path, DAMAGED + name))
   await new Promise<void>((done) => cutLog(folder, manifest, cut, done))
-  say(`The log ends before the damage now. The files ${DAMAGED}* have it as it was.`)
+  say(`The log was truncated before the corruption. The original is saved in the files ${DAMAGED}*.`)
   return true
 }

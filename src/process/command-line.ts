@@ -105,11 +105,11 @@ function secret(argv: readonly string[]): void {
   if (loaded === undefined) return
   const user = loaded.own.get('edge') ?? ''
   if (!EDGE_USER.test(user))
-    return reportErrors(['--edge: name an ACL user, with 1 to 64 printable characters and no space'])
+    return reportErrors(['--edge: specify an ACL user, with 1 to 64 printable characters and no space'])
   const key = loaded.config.text('mesh-secret') === '' ? undefined : meshSecret(loaded.config).keys.first
   if (key === undefined || key.edgeUser !== undefined)
     return reportErrors([
-      'an edge key is derived from the mesh-secret: give --config, --mesh-secret-file or HYPERCACHE_MESH_SECRET',
+      'an edge key is derived from the mesh-secret: pass --config, --mesh-secret-file or HYPERCACHE_MESH_SECRET',
     ])
   say(edgeKeyLine(key, user))
 }

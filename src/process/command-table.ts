@@ -14,13 +14,13 @@ export interface CommandRow {
 /** The commands that ask a running mesh (operator/). */
 const OPERATOR_COMMANDS = {
   status: {
-    summary: 'Show the state and the figures of all nodes',
-    flags: { '--watch': 'Show them again each second' },
+    summary: 'Show the state and stats of all nodes',
+    flags: { '--watch': 'Refresh every second' },
   },
   members: { summary: 'List the nodes with their addresses and ids' },
   top: {
     summary: 'Show the hot keys, the largest keys, and the memory of each prefix',
-    flags: { '--watch': 'Go on sampling, and show them again and again' },
+    flags: { '--watch': 'Keep sampling and refreshing' },
   },
   explain: {
     operand: 'KEY',
@@ -28,7 +28,7 @@ const OPERATOR_COMMANDS = {
     flags: { '--database NUMBER': 'As in SELECT [0]' },
   },
   repair: {
-    summary: 'Compare the copies of all keys now, and repair what differs',
+    summary: 'Compare the copies of all keys now, and repair differences',
     flags: {
       '--slot NUMBER': 'Only the keys of this slot',
       '--deep': 'Also compare the values, and replace copies that a majority outvotes',
@@ -36,40 +36,42 @@ const OPERATOR_COMMANDS = {
   },
   drain: {
     operand: 'NODE',
-    summary: 'Let a node hand over its keys and stop',
+    summary: "Hand over a node's keys and stop it",
     flags: {
-      '--force': 'Go on although keys may be lost',
+      '--force': 'Proceed even if keys may be lost',
       '--handover-timeout SECONDS': 'Stop after this time, even with keys left [600]',
-      '--keep-running': 'Leave the mesh but do not stop, so that no supervisor starts the node again',
+      '--keep-running': 'Leave the mesh but do not stop, so that no supervisor restarts the node',
     },
   },
   forget: {
     operand: 'NODE',
-    summary: 'Go on without a node that will not return',
-    flags: { '--dry-run': 'Only say what may be lost' },
+    summary: 'Continue without a node that will not return',
+    flags: { '--dry-run': 'Only report what may be lost' },
   },
-  dissolve: { operand: 'MESH', summary: 'Of two meshes, let one drop its keys and join the other' },
+  dissolve: { operand: 'MESH', summary: 'Make one of two meshes drop its keys and join the other' },
   'replication-factor': { operand: 'NUMBER', summary: 'Change how many copies each key has' },
   placement: {
     operand: '[auto|together|spread]',
     summary: 'Show whether one node is the primary of all keys, or switch',
-    flags: { '--force': 'Spread although clients have sent requests that need one primary' },
+    flags: {
+      '--force': 'Switch to sharded mode even if clients have sent requests that need a single primary',
+    },
   },
   doctor: {
     summary: 'Check keys, memory, disks, ports, UDP, clocks, versions, settings, secrets, TLS',
-    flags: { '--before-start': 'Ask no node: check whether one could start here' },
+    flags: { '--before-start': 'Check whether a node could start here, without contacting any' },
   },
 } as const satisfies Record<string, CommandRow>
 
 const OPERATOR_FLAGS = {
   '--json': 'Print the result as JSON, on one line',
-  '--host HOST': 'The node to ask [this machine]',
+  '--host HOST': 'The node to query [this machine]',
   '--port PORT': 'Its client port [6379]; its HTTP port is 2000 higher',
-  '--http-port PORT': 'Its HTTP port, if that is another one',
+  '--http-port PORT': 'Its HTTP port, if not the default',
   '--tls-port PORT': 'Its port with TLS: use HTTPS, which is 2000 higher',
   '--tls-ca-cert-file FILE': 'The CA of the nodes; also --tls-cert-file, --tls-key-file',
-  '--url URL': 'Talk only to this address, such as a proxy with TLS',
-  '--config FILE': 'Take the ports and the token from the file of a node',
+  '--url URL': 'Connect only to this address, such as a proxy with TLS',
+  '--config FILE': "Read the ports and the token from a node's config file",
   '--http-admin-token TOKEN': 'Safer: the variable HYPERCACHE_HTTP_ADMIN_TOKEN',
   '--http-read-token TOKEN': 'Enough for status, members and explain',
 }
@@ -78,7 +80,7 @@ const TRANSFER_FLAGS = {
   '--host HOST': 'A node of the mesh [this machine]',
   '--port PORT': 'Its client port [6379]',
   '--tls-port PORT': 'Its port with TLS; also --tls-ca-cert-file, --tls-cert-file, --tls-key-file',
-  '--config FILE': 'Take the port and the password from the file of a node',
+  '--config FILE': "Read the port and the password from a node's config file",
 }
 
 const AS_USER = { '--as USER': 'An ACL user. The variable REDISCLI_AUTH has the password' }
@@ -89,11 +91,11 @@ export const COMMANDS = {
   ...OPERATOR_COMMANDS,
   import: {
     operand: 'FILE|URL',
-    summary: 'Copy an RDB file, or follow a running Redis (redis://HOST:PORT) until the switch',
+    summary: 'Copy an RDB file, or follow a running Redis (redis://HOST:PORT) until cutover',
     flags: {
-      '--switch': 'Switch as soon as the mesh is in step, and do not wait for Enter',
-      '--scan': 'Read the source with SCAN, and not as its replica',
-      '--skip': 'Leave out the keys that the mesh cannot hold',
+      '--switch': 'Cut over as soon as the mesh is in sync, without waiting for Enter',
+      '--scan': 'Read the source with SCAN instead of replicating from it',
+      '--skip': 'Skip the keys that the mesh cannot hold',
       '--force': 'Copy a file into a mesh that has keys',
       ...AS_USER,
     },
@@ -102,28 +104,28 @@ export const COMMANDS = {
     operand: 'FILE',
     summary: 'Write a point-in-time snapshot to an RDB file',
     flags: {
-      '--valkey': 'Write the expiry of fields for Valkey 9, and not for Redis 7.4',
+      '--valkey': 'Write field expiry in the format of Valkey 9 instead of Redis 7.4',
       ...AS_USER,
     },
   },
   check: {
     operand: 'PATH',
     summary: 'Verify the files in the dir of a node, without starting it',
-    flags: { '--fix': 'Cut a damaged log off before the damage, and lose the writes after it' },
+    flags: { '--fix': 'Truncate a corrupt log before the corruption, discarding later writes' },
   },
   ping: {
     summary: 'Send PING to a node on this machine',
     flags: {
       '--port PORT': 'Its client port [6379]',
-      '--config FILE': 'Take the port and the password from the file of a node',
+      '--config FILE': "Read the port and the password from a node's config file",
     },
   },
-  compile: { summary: 'Save bytecode in the installation, so that nodes start sooner' },
+  compile: { summary: 'Save bytecode in the installation, so that nodes start faster' },
   secret: {
     summary: 'Print a random secret or token, or the key of an edge node',
     flags: {
       '--edge USER': 'Print the edge key of this ACL user, derived from the first mesh-secret',
-      '--config FILE': 'Take mesh-secret and mesh-name from the file of a data node',
+      '--config FILE': "Read mesh-secret and mesh-name from a data node's config file",
     },
   },
   version: { summary: 'Print the version', aliases: ['--version', '-v'] },
@@ -172,7 +174,7 @@ export function operatorHelp(name: OperatorCommand): string {
   return [
     helpOf(name, OPERATOR_FLAGS),
     '',
-    'Exit code 0: all is well; 1: trouble in the mesh; 2: wrong arguments; 3: no access to the node.',
+    'Exit code 0: success; 1: problem in the mesh; 2: invalid arguments; 3: no access to the node.',
   ].join('\n')
 }
 

@@ -232,7 +232,7 @@ export class RealFolder implements Folder {
       }
     } else isTaken = !(await this.#lockElsewhere())
     if (descriptor !== undefined) fs.closeSync(descriptor)
-    if (isTaken) throw new DiskFailure(`another process uses ${this.path}: give each node a dir of its own`)
+    if (isTaken) throw new DiskFailure(`another process uses ${this.path}: give each node its own dir`)
   }
 
   /** For a file system without sockets. This keeps out only the processes of the same container. */

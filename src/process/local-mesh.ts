@@ -204,29 +204,29 @@ export function readyText(nodes: readonly PlannedNode[], config: Config): string
     ...(first.httpUrl === undefined
       ? []
       : [`REST: ${upstashVariables(first.httpUrl, config)}`, `see it in a browser: ${first.httpUrl}/`]),
-    'Ctrl-C ends all of them',
+    'Ctrl-C stops all nodes',
   ].join('\n')
 }
 
 export const MESH_HELP = `Usage: hypercache mesh [--nodes 3] [--port 6379] [file] [--name value ...]
 
-Runs a mesh on this machine: one process a node, named node-1, node-2 and so on. Node i listens on port + i - 1, and
+Runs a mesh on this machine: one process per node, named node-1, node-2 and so on. Node i listens on port + i - 1, and
 likewise on the bus port (port + 10000) and the HTTP port (port + 2000). The output of each node is prefixed with its name.
 
   --nodes <int>  [${NODES_DEFAULT}]
       How many nodes, 1 to ${NODES_MAX}.
   --port, --bus-port, --http-port, --tls-port, --https-port <int>
-      Those of the first node.
+      The ports of the first node.
   --dir <path>
-      Keep the data between runs: each node gets a folder in it, and appendonly yes.
+      Keep the data between runs: each node gets a directory in it, and appendonly yes.
   --id <text>  [node]
-      What the names of the nodes begin with.
+      Prefix of the node names.
   --seeds <list>
-      Join the mesh that these belong to, instead of beginning one.
+      Join the mesh that these belong to, instead of bootstrapping one.
 
-Every other flag, the environment and the file are handed to each node: see hypercache start --help. --maxmemory is
+Every other flag, the environment and the file are passed to each node: see hypercache start --help. --maxmemory is
 per node. Without it, the nodes share the memory limit of the container. \`hypercache\` without a command runs a mesh too.
 
-Ctrl-C or SIGTERM drains all nodes and exits with 0; a second Ctrl-C kills them. A node that is killed or crashes is started
-again, at once at first and later each time; one that ends because it was asked to (SHUTDOWN, SIGTERM) stays away.
+Ctrl-C or SIGTERM drains all nodes and exits with 0; a second Ctrl-C kills them. A node that is killed or crashes is
+restarted, immediately at first and then with backoff; one that exits on request (SHUTDOWN, SIGTERM) is not restarted.
 `

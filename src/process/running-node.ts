@@ -45,7 +45,7 @@ import { NodeTransfers } from './transfer/node-transfers.ts'
 const GRACE_MS = 5000
 /** How often a leaving node checks if its clients have gone. */
 const HANDOFF_LOOK_MS = 10
-const FAILED = 'this node stops because of a defect in the program: start it again, and report this line'
+const FAILED = 'this node is stopping because of a bug: restart it, and report this line'
 
 export class RunningNode {
   readonly node: Node
@@ -240,7 +240,7 @@ export class RunningNode {
     this.failure = error instanceof Error ? error : new Error(String(error))
     const { log } = this.node.state
     if (error instanceof DiskFailure)
-      log.report('warning', 'disk-failed', `this node stops: ${error.message}`)
+      log.report('warning', 'disk-failed', `this node is stopping: ${error.message}`)
     else log.report('warning', 'node-failed', FAILED, { error: this.failure.stack })
     void this.kill()
   }

@@ -125,7 +125,7 @@ class Supervisor {
       return this.#lookForEnd()
     }
     child.shortLives = isShortLife(livedMs) ? child.shortLives + 1 : 0
-    this.#warn(`${name} stopped unexpectedly (${how}): starting it again in ${next.delayMs} ms`)
+    this.#warn(`${name} stopped unexpectedly (${how}): restarting it in ${next.delayMs} ms`)
     this.#launchIn(next.delayMs, child)
   }
 

@@ -32,7 +32,7 @@ export function attempt<Result>(read: () => Result): Result | RdbError {
 }
 
 export function corrupt(what: string): never {
-  throw new RdbError('corrupt', `${what} is damaged`)
+  throw new RdbError('corrupt', `${what} is corrupt`)
 }
 
 /** What Redis 5 has written. All later servers read it. */
@@ -70,7 +70,7 @@ export class RdbReader {
 
   /** Moves over so many bytes, and returns where they begin. */
   take(count: number): number {
-    if (count > this.end - this.position) throw new RdbError('short', 'the data ends too early')
+    if (count > this.end - this.position) throw new RdbError('short', 'unexpected end of data')
     this.position += count
     return this.position - count
   }

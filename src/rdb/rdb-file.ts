@@ -134,12 +134,12 @@ export class RdbFileReader {
     const header = input.bytes.toString('latin1', input.take(HEADER_BYTES), input.position)
     this.#version = Number(/^(?:REDIS\d|VALKEY)(\d{3})$/.exec(header)?.[1] ?? 0)
     if (this.#version === 0)
-      throw new RdbError('corrupt', 'this is no RDB file: it does not begin with REDIS or VALKEY')
+      throw new RdbError('corrupt', 'this is not an RDB file: it does not begin with REDIS or VALKEY')
     // Else one damaged byte would turn off the check of all others.
     if (this.#version < FIRST_VERSION_WITH_CHECKSUM)
       throw new RdbError(
         'foreign',
-        'the file is from before Redis 2.6, and has no checksum: let a newer Redis save it again',
+        'the file is from before Redis 2.6, and has no checksum: save it again with a newer Redis',
       )
     return OTHER
   }

@@ -76,7 +76,7 @@ export function readValue(
   else if (type === RDB.string) {
     begin(out, TYPE_STRING, 0)
     copyString(input, out)
-  } else throw new RdbError('foreign', `the mesh does not know values of the RDB type ${type}`)
+  } else throw new RdbError('foreign', `the mesh does not support values of the RDB type ${type}`)
   return undefined
 }
 

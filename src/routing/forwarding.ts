@@ -513,7 +513,7 @@ export class Forwards {
     this.count--
     this.bytes -= bytes
     if (this.count > 0 ? this.bytes < 0 : this.count < 0 || this.bytes !== 0)
-      assertionFailed('The totals are those of the open requests.', { count: this.count, bytes: this.bytes })
+      assertionFailed('The totals must match the pending requests.', { count: this.count, bytes: this.bytes })
     if (!this.#isRoomWanted || !this.#hasRoomFor(this.flow.limits.longBytes)) return
     this.#isRoomWanted = false
     this.#ports.clock.after(0, () => this.#ports.onRoom())

@@ -131,7 +131,7 @@ export class FunctionLibraries {
     const bytes = this.#growthBytes('major')
     if (bytes <= growthBytesMax) return
     this.#log.warning(
-      'the heap has grown by more than a quarter of lua-memory-limit: function libraries begin again with their variables as after loading; keep state in keys',
+      'the heap has grown by more than a quarter of lua-memory-limit: function libraries are reloaded and their variables reset; keep state in keys',
       { bytes },
     )
     this.#unloadAll()

@@ -51,6 +51,6 @@ export class RefusedScripts {
     if (this.#untilMs.size === 0) return undefined
     const leftMs = (this.#untilMs.get(idOf(script)) ?? 0) - this.#monotonicMs()
     if (leftMs <= 0) return undefined
-    return `ERR Script refused: an earlier run wrote and did not end. Nothing was run. Correct the script, or try again in ${Math.ceil(leftMs / 1000)} seconds.`
+    return `ERR Script refused: an earlier run wrote data and did not finish. Nothing was run. Fix the script, or try again in ${Math.ceil(leftMs / 1000)} seconds.`
   }
 }

@@ -7,5 +7,5 @@ const LEVELS = ['debug', 'verbose', 'notice', 'warning'] as const
 
 export function logForScript(log: Log, args: Args, fields?: LogFields): void {
   const text = args.bytes.toString('utf8', args.starts[1], args.ends[1])
-  log[LEVELS[Number(args.text(0))]!]('message of a script', { ...fields, text })
+  log[LEVELS[Number(args.text(0))]!]('script log message', { ...fields, text })
 }

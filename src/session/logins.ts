@@ -11,9 +11,9 @@ import type { Session } from './session.ts'
 /** Of a client on another machine, while this node has not heard the users of its mesh. */
 export const UNDECIDED = powerlessUser(DEFAULT_USER)
 const USERS_UNKNOWN =
-  'LOADING this node has not heard the users of its mesh yet: try again or use another node. Until then it admits only an administrator on its own machine'
+  'LOADING this node has not received the users of its mesh yet: try again or use another node. Until then it admits only an administrator on its own machine'
 const ROLL_CALL =
-  'LOADING the mesh waits for nodes that hold its data: run hypercache status on the machine of this node'
+  'LOADING the mesh is waiting for nodes that hold its data: run hypercache status on the machine of this node'
 
 /** The error for a client that cannot log in before this node has heard the users of its mesh. */
 export function usersUnknown(node: NodeState): string {
@@ -68,7 +68,7 @@ export function noteFailedLogin(
   const atMs = ports.wallMs()
   users.log.add({ reason: 'auth', context: 'toplevel', object: 'AUTH', userName, clientInfo, atMs })
   const user = users.get(userName) === undefined ? '(unknown)' : userName
-  log.warning('a login has failed: wrong password or token, or the user is off', { address, user })
+  log.warning('login failed: wrong password or token, or the user is disabled', { address, user })
 }
 
 /**

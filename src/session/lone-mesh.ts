@@ -24,7 +24,7 @@ import type { Session } from './session.ts'
 const PORT_MAX = 65535
 const NOTHING: readonly never[] = []
 const EVERY_SLOT: readonly SlotRange[] = [{ first: 0, last: SLOT_COUNT - 1, owners: [0] }]
-const ALONE = 'this node is a single node'
+const ALONE = 'this node is standalone'
 
 export class SingleNodeMesh implements MeshInterface {
   readonly isOn = false
@@ -126,7 +126,7 @@ export class SingleNodeMesh implements MeshInterface {
   }
 
   explainSplit(): string {
-    return `${ALONE}: no split is possible`
+    return `${ALONE}: no partition is possible`
   }
 
   limits(): ReturnType<MeshInterface['limits']> {

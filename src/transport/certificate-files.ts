@@ -42,7 +42,7 @@ export function readCredentials(config: Config, tls: Tls): Credentials | string 
     const key = read('tls-key-file')
     const passphrase = fromLatin1(config.text('tls-key-file-pass'))
     if (!chain[0]!.checkPrivateKey(privateKeyIn(key, passphrase)))
-      throw new Error('this key does not belong to the certificate in tls-cert-file')
+      throw new Error('this key does not match the certificate in tls-cert-file')
     const authorities = config.text('tls-ca-cert-file') === '' ? [] : certificatesIn(read('tls-ca-cert-file'))
     directive = 'tls-ca-cert-dir'
     if (config.text('tls-ca-cert-dir') !== '')
@@ -139,11 +139,11 @@ function readSmallFile(path: string): string {
 /** node:tls would skip a damaged certificate of a CA without a word. */
 function certificatesIn(text: string): X509Certificate[] {
   const blocks = text.match(PEM_CERTIFICATE)
-  if (blocks === null) throw new Error('there is no certificate in PEM format in it')
+  if (blocks === null) throw new Error('it contains no certificate in PEM format')
   try {
     return blocks.map((block) => new X509Certificate(block))
   } catch {
-    throw new Error('a certificate in it is damaged or incomplete')
+    throw new Error('a certificate in it is corrupt or incomplete')
   }
 }
 
@@ -154,7 +154,7 @@ function privateKeyIn(key: string, passphrase: string): ReturnType<typeof create
     throw new Error(
       key.includes('ENCRYPTED')
         ? 'tls-key-file-pass is not the passphrase of this key'
-        : 'there is no complete private key in PEM format in it',
+        : 'it contains no complete private key in PEM format',
     )
   }
 }

@@ -5,7 +5,7 @@ import type { X509Certificate } from 'node:crypto'
 
 export const DAY_MS = 86_400_000
 const WARNING_MS = 14 * DAY_MS
-const REPLACE = 'Replace the file: the node reads it again without a restart.'
+const REPLACE = 'Replace the file: the node reloads it without a restart.'
 
 export interface CertificateFacts {
   readonly certificate: X509Certificate
@@ -34,14 +34,14 @@ export function certificateTroubles(
   if (names.length > 0 && !names.some((name) => hasName(facts.certificate, name)))
     troubles.push({
       level: 'warning',
-      text: `its certificate is not for ${names.join(' or ')}, where cluster clients are sent.`,
+      text: `its certificate is not valid for ${names.join(' or ')}, where cluster clients are sent.`,
       advice: 'Add that to the certificate, or set --advertise to a name that it has.',
     })
   if (reloadProblem !== '')
     troubles.push({
       level: 'problem',
       text: `its new files cannot be used (${reloadProblem}).`,
-      advice: 'Mend them before the next restart. Until then the old certificate stays in use.',
+      advice: 'Fix them before the next restart. Until then the old certificate stays in use.',
     })
   return troubles
 }

@@ -71,7 +71,7 @@ export class Certificates {
     if (failure === '') this.problem = ''
     else if (failure === this.#lastFailure && failure !== this.problem) {
       this.problem = failure
-      const sentence = `the new files for TLS cannot be used, so the old certificate stays in use: ${failure}`
+      const sentence = `the new TLS files cannot be used, so the old certificate stays in use: ${failure}`
       this.#log.report('warning', 'certificate-not-reloaded', sentence)
     }
     this.#lastFailure = failure
@@ -96,7 +96,7 @@ export class Certificates {
     this.current = next
     this.#stamp = stamp
     this.problem = ''
-    const sentence = `the files for TLS were read again: the certificate ${serialNumber} is valid until ${validTo}`
+    const sentence = `the TLS files were reloaded: the certificate ${serialNumber} is valid until ${validTo}`
     this.#log.report('notice', 'certificate-reloaded', sentence)
     for (const listener of this.#listeners) listener()
     return undefined

@@ -51,7 +51,7 @@ export function dispatchFrame(
     const zlib = isExpanded ? undefined : exchange.compression?.zlib
     const frame = zlib && expandFrame(bytes.subarray(bodyAt, end), zlib)
     if (frame !== undefined) return dispatchFrame(link, exchange, frame, 0, frame.length, true)
-    link.refuseBytes('a compressed frame that is damaged, too long or not agreed on')
+    link.refuseBytes('a compressed frame that is corrupt, too long or not negotiated')
     return false
   }
   // 2. While a long script runs, half of its writes may be in the store. A frame that could see them waits (pause.ts).
@@ -99,7 +99,7 @@ function dispatchVerb(
   }
   // 6. The key of the peer, the fields and the length of the body must match the row of the verb (verbs.ts).
   if (link.peer.edgeUser !== undefined && !isOpenToEdgeKeys(row))
-    return `an edge key (user ${link.peer.edgeUser}) gives no right to send ${row.name}`
+    return `an edge key (user ${link.peer.edgeUser}) is not permitted to send ${row.name}`
   const isRequest = row.answer !== undefined || number === verbs.failure.number
   if (!areFields(row.fields, fields) || end - bodyAt > row.bodyBytesMax || isRequest !== (correlation !== 0))
     return `malformed ${row.name} frame`
@@ -118,7 +118,7 @@ function dispatchVerb(
   if (row.isRoutine !== true) counters.workFrames++
   // 8. A request is refused if too many requests of this peer are open, or if the peer does not read its replies.
   if (correlation !== 0) {
-    if (exchange.owed.has(correlation)) return 'duplicate number of a request that is still open'
+    if (exchange.owed.has(correlation)) return 'duplicate number of a request that is still pending'
     if (!exchange.admitRequest(correlation, row)) return ''
   }
   // 9. The part that has bound the verb serves the frame. It checks the body, and takes the trace contexts that came before it.

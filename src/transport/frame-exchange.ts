@@ -134,7 +134,7 @@ export class Exchange {
       this.putFailure(correlation, 'unanswered', 'the reply is too long')
     } else if (!hasRoomFor(bytes, this.output.queuedBytes, this.context.limits.answersBytesMax)) {
       this.context.counters.repliesWithheld++
-      this.putFailure(correlation, 'unanswered', 'the peer does not read its replies')
+      this.putFailure(correlation, 'unanswered', 'the peer is not reading its replies')
     } else {
       this.put(verbs.answer, correlation, fields, body, start, end, findValues, request!.waitsForDisk)
     }
@@ -300,13 +300,13 @@ export class Exchange {
     const { pending, output } = this
     if (pending.count >= limits.pendingCountMax) return 'too many requests are waiting'
     if (!hasRoomFor(bytes, pending.bytes, limits.pendingBytesMax)) return 'too many bytes are waiting'
-    if (!hasRoomFor(bytes, output.queuedBytes, limits.outputBytesMax)) return 'the peer does not read'
+    if (!hasRoomFor(bytes, output.queuedBytes, limits.outputBytesMax)) return 'the peer is not reading'
     return ''
   }
 
   #awaitAnswer(verb: VerbRow, bytes: number, deadlineMs: number, callback: Callback): number {
     const correlation = this.context.correlations.next()
-    if (this.pending.has(correlation)) throw new Error('a request is still open after four billion others')
+    if (this.pending.has(correlation)) throw new Error('a request is still pending after four billion others')
     const sentAtMs = this.context.ports.monotonicMs()
     const fromMs = verb.isPausable === true ? this.context.pausableMs() : sentAtMs
     const deadlineAtMs = fromMs + deadlineMs + bytes / slowestBytesPerMs
@@ -321,7 +321,7 @@ export class Exchange {
 
   #markReplied(correlation: number): void {
     if (this.owed.take(correlation) === undefined)
-      throw new Error(`no open request has the number ${correlation}`)
+      throw new Error(`no pending request has the number ${correlation}`)
   }
 }
 

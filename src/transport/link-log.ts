@@ -35,7 +35,7 @@ export class LinkLog {
     const sentence =
       this.#direction === 'from'
         ? turnedAwayText(this.#host, why)
-        : `this node refuses ${this.#remote}: ${why}`
+        : `this node refused ${this.#remote}: ${why}`
     if (ROUTINE_REFUSALS.includes(refusal)) return this.#routine(sentence)
     this.#seldom('turned-away', refusal, sentence)
   }
@@ -60,7 +60,7 @@ export class LinkLog {
   }
 
   damaged(): void {
-    const sentence = `the connection with ${this.#remote} was closed because TLS has found changed bytes: check the network`
+    const sentence = `the connection with ${this.#remote} was closed because a TLS integrity check failed: check the network`
     this.#seldom('bad-frame', 'damaged', sentence)
   }
 
@@ -70,7 +70,7 @@ export class LinkLog {
   }
 
   userRevoked(user: string): void {
-    const sentence = `the link with ${this.#remote} was closed because the user of its edge key, '${user}', was deleted or switched off`
+    const sentence = `the link with ${this.#remote} was closed because the user of its edge key, '${user}', was deleted or disabled`
     this.#seldom('key-removed', 'user', sentence)
   }
 
@@ -119,32 +119,32 @@ const SAME_SECRET =
 const SAME_AUTHORITY =
   'or only one of the two has tls-cluster yes. Give all nodes --tls-cluster yes, and a valid certificate of a CA in their tls-ca-cert-file.'
 
-const OTHER_LAYOUT = 'it puts keys in other places. Give all nodes the same --key-groups.'
+const OTHER_LAYOUT = 'it maps keys to different slots. Give all nodes the same --key-groups.'
 
-const ENABLE_USER = 'is missing or off. Enable it with ACL SETUSER, or use the key of another user.'
+const ENABLE_USER = 'is missing or disabled. Enable it with ACL SETUSER, or use the key of another user.'
 
 const OF_OTHERS: Readonly<Record<Exclude<Refusal, 'version'>, string>> = {
-  cluster: 'it belongs to a mesh with another name. Give all nodes the same --mesh-name.',
+  cluster: 'it belongs to a mesh with a different name. Give all nodes the same --mesh-name.',
   identity: 'it has the same name as this node, or is not the expected node. Give each node its own --id.',
   secret: `its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET}`,
   certificate: `its certificate is not accepted, ${SAME_AUTHORITY}`,
   layout: OTHER_LAYOUT,
-  mesh: 'it belongs to a mesh that was founded separately.',
-  capacity: 'this node has no room for more nodes.',
+  mesh: 'it belongs to a mesh that was bootstrapped separately.',
+  capacity: 'this node has no capacity for more nodes.',
   user: `the user of its edge key ${ENABLE_USER}`,
-  starting: 'this node has not heard the users of its mesh yet, so it cannot check an edge key.',
-  malformed: 'it does not speak the protocol between nodes. Does a client or a port check use the bus port?',
+  starting: 'this node has not received the users of its mesh yet, so it cannot check an edge key.',
+  malformed: 'it does not speak the peer protocol. Does a client or a port check use the bus port?',
 }
 
 const OF_THIS_NODE: Readonly<Record<string, string>> = {
-  version: 'it speaks another version of the protocol between nodes. Run the same release on all nodes.',
-  cluster: 'it belongs to a mesh with another name. Give all nodes the same --mesh-name.',
+  version: 'it speaks a different version of the peer protocol. Run the same release on all nodes.',
+  cluster: 'it belongs to a mesh with a different name. Give all nodes the same --mesh-name.',
   secret: `its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET}`,
   certificate: `it does not accept the certificate of this node, ${SAME_AUTHORITY}`,
   layout: OTHER_LAYOUT,
-  capacity: 'it has no room for more nodes.',
+  capacity: 'it has no capacity for more nodes.',
   user: `the user of the edge key of this node ${ENABLE_USER}`,
-  starting: 'it has not heard the users of its mesh yet.',
+  starting: 'it has not received the users of its mesh yet.',
 }
 
 export const NO_SECRET = 'this node has no mesh-secret. Give all nodes the same --mesh-secret.'
@@ -160,11 +160,11 @@ const FULL_RESTART =
 export function refusalText(refusal: Refusal, theirProtocol: number): string {
   if (refusal !== 'version') return OF_OTHERS[refusal]
   const isOlder = theirProtocol < PROTOCOL
-  const versions = `it speaks version ${theirProtocol} of the protocol between nodes, this node version ${PROTOCOL}`
+  const versions = `it speaks version ${theirProtocol} of the peer protocol, this node version ${PROTOCOL}`
   return `${versions}. Upgrade ${isOlder ? 'that' : 'this'} node. ${FULL_RESTART}`
 }
 
 /** `reason` comes from the peer and may belong to a later version. */
 export function refusedHereText(reason: string): string {
-  return OF_THIS_NODE[reason] ?? `it says '${reason}'.`
+  return OF_THIS_NODE[reason] ?? `it reports '${reason}'.`
 }

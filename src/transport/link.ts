@@ -303,7 +303,7 @@ export class Link implements ReceivingLink, WireEvents {
     this.deadline.onBytes()
     this.context.counters.bytesIn += length
     if (this.state === 'greeting' && chunk[0] === TLS_HANDSHAKE && this.#isFirstChunk)
-      return this.#refuse('secret', 'It has begun TLS, and this node does not encrypt its links.')
+      return this.#refuse('secret', 'It started TLS, and this node does not encrypt its links.')
     if (length > 0) this.#isFirstChunk = false
     try {
       if (!this.#reader.onBytes(chunk, this, length)) this.#refuseLength()

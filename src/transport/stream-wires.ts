@@ -111,7 +111,7 @@ export class StreamWires implements Wires {
     this.#encryption = encryption
     this.#transport = transport
     this.#guard = guard
-    this.#onError = (error) => onError('the transport of the program', error)
+    this.#onError = (error) => onError('the custom transport', error)
   }
 
   /** Without a listener, as on an edge node, all that arrives is dropped. */

@@ -54,7 +54,7 @@ export class TlsListener {
     this.#places = new ConnectionPlaces(
       options.limits ?? LIMITS,
       () => true,
-      (socket) => this.#drop(socket, 'too many handshakes are under way, and this was the oldest'),
+      (socket) => this.#drop(socket, 'too many handshakes are in progress, and this was the oldest'),
     )
     this.#tlsServer = this.#newTlsServer()
     options.certificates.onReload(() => {
@@ -127,7 +127,7 @@ export class TlsListener {
     } else if (!socket.authorized || Date.parse(validTo) < Date.now()) {
       // OpenSSL does not look at the dates again when a session is resumed.
       const why = socket.authorizationError ?? 'CERT_HAS_EXPIRED'
-      return this.#refuse(tcpSocket, socket, `the client certificate is not valid at this node (${why})`)
+      return this.#refuse(tcpSocket, socket, `the client certificate is not valid on this node (${why})`)
     }
     this.#forget(tcpSocket)
     // A certificate with several common names has a list here, and names nobody.

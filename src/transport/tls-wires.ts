@@ -93,7 +93,7 @@ export class TlsEncryption implements Encryption {
       if (wire.isClosed) return
       // The length of our first frame begins with 0.
       if (bytes[0] === 0)
-        return wire.refuse(raw, this.#failure, 'It has sent plain text, and this node encrypts its links.')
+        return wire.refuse(raw, this.#failure, 'It sent plaintext, and this node encrypts its links.')
       if (bytes[0] !== TLS_HANDSHAKE) return wire.refuse(raw, 'malformed', '')
       raw.pause().unshift(bytes)
       wire.isWrapped = true
@@ -139,11 +139,11 @@ export class TlsEncryption implements Encryption {
       wire.open(socket, this.#chunk)
       return true
     }
-    const why = hasCertificate ? `TLS says ${socket.authorizationError}.` : 'It has shown none.'
+    const why = hasCertificate ? `TLS reports ${socket.authorizationError}.` : 'It presented no certificate.'
     wire.refuse(
       socket,
       this.#failure,
-      this.#certificates === undefined ? 'It has shown a certificate instead.' : why,
+      this.#certificates === undefined ? 'It presented a certificate instead.' : why,
     )
     return false
   }

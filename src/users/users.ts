@@ -40,7 +40,7 @@ const TEXT_LENGTH_MAX = 65_536
 const CARRIED_MAX = 256
 const LOCKOUT =
   'This change would leave no user who can log in and run ACL SETUSER. Create another administrator first'
-const FULL = 'The mesh has no room for more users. Delete some'
+const FULL = 'The mesh has reached its user limit. Delete some'
 
 /** The entries of a change, or why it is refused. */
 export type UsersChange = readonly CatalogEntry[] | string
@@ -315,7 +315,7 @@ export class Users {
   #readFiles(readFile: (path: string) => string): Map<string, User> | string {
     const [lines, path] = [this.#config.text('user'), this.#config.text('aclfile')]
     if (path !== '' && lines !== '')
-      return 'aclfile: users are given by `user` too. Put all of them in one place'
+      return 'aclfile: users are also defined by `user`. Put all of them in one place'
     let text = lines.replace(/^(?=.)/gm, 'user ')
     try {
       if (path !== '') text = readFile(fromLatin1(path))
@@ -329,7 +329,7 @@ export class Users {
       const [keyword, name, ...rules] = (path === '' ? splitWords(line) : line.match(/[^ \t-\r]+/g)) ?? []
       if (keyword !== 'user' || name === undefined || SPACE.test(name))
         return `${place}: a line must begin with the word user and a name`
-      if (users.has(name)) return `${place}: the user '${name}' is given twice`
+      if (users.has(name)) return `${place}: the user '${name}' is defined twice`
       const user = this.#storableUserOf(name, rules)
       if (typeof user === 'string')
         return `${place}: ${user.replace(/^Error in ACL SETUSER modifier '.*': /s, '')}`

@@ -150,7 +150,7 @@ test('if announced addresses lead nowhere or to another mesh, all requests go th
       cache.nodes().map(({ isDown }) => isDown),
       [true, true],
     )
-    assert.match(errors.join(), /another node answers/)
+    assert.match(errors.join(), /a different node is listening/)
     assert.equal(await total(stranger.members, 'cmdstat_incrby:calls='), 0)
   }))
 

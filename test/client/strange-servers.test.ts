@@ -79,7 +79,7 @@ test('a malformed description of the mesh does not end the application', async (
     requests.length = 0
     await eventually('two refreshes', () => requests.filter((one) => one === 'CLUSTER INFO').length > 2)
     assert.equal(await cache.get('k'), 'OK')
-    await assert.rejects(createClient({ seeds }), { name: 'CacheError', message: /in an unknown way/ })
+    await assert.rejects(createClient({ seeds }), { name: 'CacheError', message: /in an unknown format/ })
     replies[request] = good
   }
 })

@@ -241,7 +241,7 @@ test('sub-commands that would set slots or epochs manually are refused with a re
   for (const line of ['ADDSLOTS 1', 'SETSLOT 1 STABLE', 'FLUSHSLOTS', 'DELSLOTSRANGE 1 2'])
     assert.match(
       stage.text(`CLUSTER ${line}`),
-      /^ERR CLUSTER [A-Z]+ is not supported: the ring .*places slots/,
+      /^ERR CLUSTER [A-Z]+ is not supported: slots are assigned .*hash ring/,
     )
   assert.match(stage.text('CLUSTER BUMPEPOCH'), /^ERR .*gossip/)
   assert.match(stage.text('CLUSTER SAVECONFIG'), /^ERR .*seeds/)

@@ -195,7 +195,7 @@ test('a path that explodes gets an error', () => {
   for (const path of [`$${'..*'.repeat(8)}`, `$${'[1,1,1,1]'.repeat(40)}`, '$..[?($..[?($..[?($..*)])])]'])
     assert.match(String(run(stage, 'JSON.DEL', 'd', path)), /visits too many values/, path)
   assert.match(String(run(stage, 'JSON.GET', 'd', `$[?${'('.repeat(10_000)}`)), /levels of filters/)
-  assert.match(String(run(stage, 'JSON.GET', 'd', '.a'.repeat(50_000))), /may have 65536 bytes/)
+  assert.match(String(run(stage, 'JSON.GET', 'd', '.a'.repeat(50_000))), /may have at most 65536 bytes/)
 })
 
 test('a text is accepted exactly if JSON.parse accepts it, and every edit leaves valid JSON', () => {

@@ -26,7 +26,7 @@ test('MESH CHAOS is allowed exactly if DEBUG is', () => {
 
 test('MESH CHAOS is refused at a single node', () => {
   const stage = new Stage({ 'enable-debug-command': 'yes' })
-  assert.match(stage.text('MESH CHAOS CLEAR'), /^ERR this node is a single node/)
+  assert.match(stage.text('MESH CHAOS CLEAR'), /^ERR this node is standalone/)
 })
 
 test('MESH CHAOS DROP and DELAY affect all nodes, or only the named ones', () => {

@@ -198,12 +198,12 @@ test('DEBUG LOSE deletes keys without tombstones', () => {
 test('MESH reports a single node as such', () => {
   const stage = new Stage({ id: 'solo', bind: '127.0.0.1' })
   assert.equal((plain(stage.say('MESH MEMBERS')) as unknown[][])[0]![1], 'solo')
-  assert.match(stage.text('MESH EXPLAIN SPLIT'), /single node/)
-  assert.match(String((plain(stage.say('MESH EXPLAIN key')) as unknown[])[11]), /single node/)
+  assert.match(stage.text('MESH EXPLAIN SPLIT'), /standalone/)
+  assert.match(String((plain(stage.say('MESH EXPLAIN key')) as unknown[])[11]), /standalone/)
   for (const empty of ['HINTS', 'EVENTS']) assert.deepEqual(plain(stage.say(`MESH ${empty}`)), [])
   assert.match(stage.text('INFO mesh'), /^mesh_nodes:1\r$/m)
   assert.match(stage.text('MESH REPAIR'), /^ERR there is no other owner/)
-  assert.match(stage.text('CLUSTER MEET 127.0.0.1 7000'), /^ERR this node is a single node/)
+  assert.match(stage.text('CLUSTER MEET 127.0.0.1 7000'), /^ERR this node is standalone/)
 })
 
 test('MESH HELP lists every sub-command', () => {

@@ -142,7 +142,7 @@ test('describe tells where each value came from', () => {
 
 test('CONFIG SET accepts the value that appendonly has, and says how to get the other one', () => {
   const config = new Config()
-  assert.match(config.set('appendonly', 'yes')!, /it is set at the start/)
+  assert.match(config.set('appendonly', 'yes')!, /it can only be set at startup: do a rolling/)
   assert.equal(config.set('appendonly', 'no'), undefined)
 })
 

@@ -100,7 +100,7 @@ test('all errors of a file are reported together, with their lines', () => {
     'redis.conf:9: timeout: already set at redis.conf:8',
     'redis.conf:2: maxmemory: argument must be a memory value',
     'redis.conf:10: client-output-buffer-limit: Wrong number of arguments in buffer limit configuration.',
-    'redis.conf:11: unixsocket: local sockets are not supported: use port',
+    'redis.conf:11: unixsocket: Unix sockets are not supported: use port',
   ])
 })
 
@@ -134,7 +134,7 @@ test('a missing file and an include loop are errors', () => {
 test('snapshot points are refused without appendonly, and the other lines about the disk are accepted', () => {
   assert.match(
     loadFile('save 3600 1\nsave 300 100\n').errors.join(),
-    /save: there is no mode with snapshots alone/,
+    /save: snapshot-only persistence is not supported/,
   )
   assert.deepEqual(loadFile('save 3600 1\nappendonly yes\n').errors, [])
   assert.deepEqual(loadFile('save ""\nappendonly no\nappendfsync always\nrdbcompression no\n').errors, [])

@@ -166,7 +166,7 @@ export const CHART_CASES: Readonly<Record<string, (cluster: Cluster) => Promise<
     await application.upgrade({ replicas: 4 })
     await application.writeDuring(async () => {
       await cluster.delete([1], 'kill')
-      await assert.rejects(cluster.apply({ replicas: 3 }), /--force goes on anyway/)
+      await assert.rejects(cluster.apply({ replicas: 3 }), /--force overrides this check/)
       await cluster.delete(undefined, 'kill')
       await cluster.reconcile()
     })
@@ -207,7 +207,9 @@ export const CHART_CASES: Readonly<Record<string, (cluster: Cluster) => Promise<
     const kept = ['other.20010101T000000Z.rdb', `${NAME}.20020101T000000Z.rdb`]
     for (const name of [...kept, `${NAME}.20010101T000000Z.rdb`, `${NAME}.20030101T000000Z.rdb.7.part`])
       writeFileSync(join(folder, name), '')
-    const [, newest] = /(\S+) has the keys of the mesh/.exec(await cluster.runCronJob('backup'))!
+    const [, newest] = /(\S+) is a (?:per-slot )?point-in-time snapshot of the mesh/.exec(
+      await cluster.runCronJob('backup'),
+    )!
     await assert.rejects(cluster.runCronJob('restore'), /empty it with FLUSHALL/)
     await cluster.delete(undefined, 'kill')
     await assert.rejects(cluster.runCronJob('backup'), /cannot reach/)

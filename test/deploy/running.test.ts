@@ -137,7 +137,10 @@ async function servesAndStops(nodes: readonly Container[], maxmemoryMb: number):
 const three = (platform: Platform, deployment: Deployment) =>
   [0, 1, 2].map((i) => platform.start(deployment, i, true))
 
-const BACKED_UP = new RegExp(`Verified ${KEYS.length + 1} keys.*backup.rdb has the keys of the mesh`, 's')
+const BACKED_UP = new RegExp(
+  `Verified ${KEYS.length + 1} keys.*backup.rdb is a (?:per-slot )?point-in-time snapshot of the mesh`,
+  's',
+)
 
 const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
   async 'the image runs a node that warns at 80 % of its derived maxmemory, and evicts nothing'(platform) {

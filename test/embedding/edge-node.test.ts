@@ -23,11 +23,11 @@ test('an embedded edge node serves REST, shows its mesh, and passes the checkup'
   const { findings } = await request<{ findings: Finding[] }>(edge, '/cluster/doctor')
   assert.deepEqual(
     findings.filter(({ level }) => level !== 'ok').map(({ text }) => text),
-    ['Some or all keys have only 2 copies: one more failure stops them.'],
+    ['Some or all keys have only 2 copies: one more failure makes them unavailable.'],
   )
   assert.match(
     (await request<{ error: string }>(edge, '/cluster/leave', { node: 'edge' })).error,
-    /no member/,
+    /not a member/,
   )
 })
 

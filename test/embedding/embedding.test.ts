@@ -62,7 +62,7 @@ test('a start that cannot succeed says why', async () => {
   await assert.rejects(startMesh({ nodes: 65 }), /from 1 to 64/)
   await assert.rejects(
     startNode({ seeds: '127.0.0.1:1', startTimeoutMs: 50 }),
-    /no answer from the seeds 127.0.0.1:1$/,
+    /no response from the seeds 127.0.0.1:1$/,
   )
   await using node = await startNode({ mesh: false, http: false })
   assert.deepEqual([node.httpUrl, node.busAddress], ['', ''])

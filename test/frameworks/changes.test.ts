@@ -118,7 +118,7 @@ test('under Celery two new nodes stand by, and no task fails', { skip: absenceOf
     await untilMoreAreDone(program)
     const late = [await mesh.add(), await mesh.add()]
     const standsBy =
-      /node-4 and node-5 stand by, because clients send requests that need one primary: .*celery/
+      /node-4 and node-5 stand by, because clients send requests that need a single primary: .*celery/
     await until(late[0]!, ['MESH', 'PLACEMENT'], (reply) => standsBy.test(show(reply, 2000)))
     // Each takes at least 20 ms, so this is twice `spread-after`.
     await untilMoreAreDone(program, 200)

@@ -86,7 +86,7 @@ const REFUSED: readonly (readonly [options: SplitBrainOptions, error: RegExp])[]
     { 'active-strategy': 'keep-youngest' },
     /^active-strategy: expected one of keep-majority, .*got 'keep-youngest'$/,
   ],
-  [{ 'stable-afer': '3s' }, /^stable-afer: unknown option; known are active-strategy, /],
+  [{ 'stable-afer': '3s' }, /^stable-afer: unknown option; valid options are active-strategy, /],
   [{ 'stable-after': 'soon' }, /^stable-after: expected a duration such as 20s/],
   [{ 'stable-after': -1 }, /^stable-after: expected/],
   [{ 'stable-after': 1.5 }, /^stable-after: expected/],
@@ -94,10 +94,10 @@ const REFUSED: readonly (readonly [options: SplitBrainOptions, error: RegExp])[]
   [{ 'down-all-when-unstable': '0s' }, /^down-all-when-unstable: expected on, off, or a duration/],
   [{ compat: 'akka' }, /^compat: expected pekko or atomr, got 'akka'$/],
   [{ role: 'two words' }, /^role: expected the name of a role/],
-  [{ 'quorum-size': 3 }, /^quorum-size: belongs to static-quorum, not to keep-majority$/],
-  [{ 'active-strategy': 'static-quorum' }, /^quorum-size: static-quorum needs it$/],
-  [{ 'active-strategy': 'static-quorum', 'quorum-size': 0 }, /^quorum-size: expected a whole number from 1/],
-  [{ 'active-strategy': 'keep-referee' }, /^referee: keep-referee needs it$/],
+  [{ 'quorum-size': 3 }, /^quorum-size: applies to static-quorum, not to keep-majority$/],
+  [{ 'active-strategy': 'static-quorum' }, /^quorum-size: required by static-quorum$/],
+  [{ 'active-strategy': 'static-quorum', 'quorum-size': 0 }, /^quorum-size: expected an integer from 1/],
+  [{ 'active-strategy': 'keep-referee' }, /^referee: required by keep-referee$/],
   [
     { 'active-strategy': 'keep-referee', referee: 'n1' },
     /^referee: expected an address host:port, got 'n1'$/,
@@ -105,7 +105,7 @@ const REFUSED: readonly (readonly [options: SplitBrainOptions, error: RegExp])[]
   [{ 'active-strategy': 'keep-oldest', 'down-if-alone': 'perhaps' }, /^down-if-alone: expected on or off/],
   [
     { 'active-strategy': 'role-weighted-quorum', 'min-weight': 1 },
-    /^role-weights: role-weighted-quorum needs it$/,
+    /^role-weights: required by role-weighted-quorum$/,
   ],
   [
     { 'active-strategy': 'role-weighted-quorum', 'role-weights': 'core', 'min-weight': 1 },
@@ -120,7 +120,10 @@ const REFUSED: readonly (readonly [options: SplitBrainOptions, error: RegExp])[]
     /^role-weights: expected/,
   ],
   [{ compat: 'atomr', role: 'data' }, /^role: atomr's rules count members of every role$/],
-  [{ 'active-strategy': 'lease-majority', 'lease-acquired': true }, /^lease-acquired: only atomr's rules/],
+  [
+    { 'active-strategy': 'lease-majority', 'lease-acquired': true },
+    /^lease-acquired: applies only to atomr's rules/,
+  ],
   [
     { 'active-strategy': 'lease-majority', 'lease-ttl': '20s', 'stable-after': '20s' },
     /^lease-ttl: 20000 ms must be/,
@@ -165,15 +168,15 @@ test('an explanation lists the members that count, those that do not and why, th
     words,
     [
       "Strategy keep-majority, Pekko's rules: The side with more members survives; a tie goes to the side of the lowest address.",
-      'Seen by n1, which counts 5 members of data centre default.',
+      'Seen by n1, which counts 5 members of data center default.',
       'Reachable (3): n1, n2, n3',
       'Unreachable (2): n4, n5',
-      'Not counted (3): n6 (joining), n7 (down, unreachable), n8 (data centre west)',
+      'Not counted (3): n6 (joining), n7 (down, unreachable), n8 (data center west)',
       'Indirectly connected: none',
       'Decision: down-unreachable, 2 go down: n4, n5.',
       'Why: the majority is on this side: 3 reachable against 2.',
-      'Time: the decision is due in 4.5 s, unless something changes before.',
-      'Unstable limit: all members go down if the split is still undecided in 19.5 s.',
+      'Time: the decision is due in 4.5 s, unless something changes first.',
+      'Instability limit: all members go down if the partition is still undecided in 19.5 s.',
     ].join('\n'),
   )
 })
@@ -194,7 +197,7 @@ test('an explanation covers ties, edge cases, indirect connections, the lease an
   )
   assert.match(why('a/data b | c/data', pekko({ role: 'data' })), /b \(without role data\)/)
   const lease = why('d e | a b c', pekko({ strategy: 'lease-majority' }))
-  assert.match(lease, /ask for the lease after 2.0 s; if granted down-unreachable, 3 go down: a, b, c/)
+  assert.match(lease, /request the lease after 2.0 s; if granted down-unreachable, 3 go down: a, b, c/)
   assert.match(lease, /If denied: down-reachable, 2 go down: e, d/)
   const half = explain(viewOfLinks('a b c d', 'c>d d>c', 'a b'), pekko({}), 0)
   assert.match(half, /Indirectly connected: [cd], [cd]\nDecision: down-indirectly-connected, 2 go down/)

@@ -42,8 +42,8 @@ test('a decision waits for the views of reachable members that could change it',
     assert.equal(resolver.onTick(unheard, atMs, true), undefined)
   }
   assert.equal(resolver.counters.waitsForUnheard, 3)
-  assert.match(explain(unheard, patient, 0), /^Waits for: c, reachable, whose view has not arrived yet\.$/m)
-  assert.doesNotMatch(explain(view, patient, 0), /Waits for/)
+  assert.match(explain(unheard, patient, 0), /^Waiting for: c, reachable, whose view has not arrived yet\.$/m)
+  assert.doesNotMatch(explain(view, patient, 0), /Waiting for/)
   assert.equal(said(resolver.onTick(unheard, 40_000, true)), 'down-unreachable d e', 'not for ever')
   const other = new SplitBrainResolver(patient)
   assert.equal(other.onTick(unheard, 0, true), undefined)

@@ -37,7 +37,7 @@ test('a full memory forgets the half that was not touched lately, and counts it'
   assert.equal(memory.get('1', 0), undefined)
   assert.ok(memory.count <= 10)
   assert.ok(memory.forgottenEarlyCount > 0)
-  assert.throws(() => new Generations(1, 1), /needs room/)
+  assert.throws(() => new Generations(1, 1), /needs capacity/)
 })
 
 test('a source has a burst and then its rate, however long it was silent', () => {

@@ -92,7 +92,7 @@ test('broadcasts that do not fit into the room they were offered are a fault of 
   const a = new Desk('a')
   a.broadcasts = [[NOTE, 'x', 1]]
   Object.assign(a.broadcasts, { filter: () => [say(1300)] })
-  assert.throws(() => a.messenger.send('b:1', say(500)), /a datagram of 1\d\d\d bytes was packed/)
+  assert.throws(() => a.messenger.send('b:1', say(500)), /packed an oversized datagram of 1\d\d\d bytes/)
 })
 
 test('of many messages the one that no datagram holds goes by stream, the others do not', () => {

@@ -135,9 +135,9 @@ test('each command of a pipeline has its own result or error', () =>
     ])
     assert.equal(status, 200)
     assert.deepEqual(json, [
-      { error: "ERR 'multi' is not available over REST: it needs a connection of its own" },
+      { error: "ERR 'multi' is not available over REST: it needs a dedicated connection" },
       { result: 'OK' },
-      { error: "ERR 'select' is not available over REST: it needs a connection of its own" },
+      { error: "ERR 'select' is not available over REST: it needs a dedicated connection" },
       { error: 'ERR value is not an integer or out of range' },
       { result: 'v' },
       { error: "ERR 'subscribe' is an event stream over REST: use the path /subscribe" },

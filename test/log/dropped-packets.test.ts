@@ -24,7 +24,7 @@ test('dropped packets are logged once a minute by reason, and routine drops are 
   counts.stranger = 1
   pass(500_000, 700_000)
   assert.deepEqual(lines, [
-    '123 packets of gossip dropped in the last minute: 120 sealed with another mesh-secret, or damaged; 3 not gossip packets',
+    '123 packets of gossip dropped in the last minute: 120 encrypted with a different mesh-secret, or corrupt; 3 not gossip packets',
     '1 packet of gossip dropped in the last minute: 1 from other machines, and this node has no mesh-secret',
   ])
 })

@@ -93,11 +93,11 @@ test('a node that fails, is removed and comes back gets three lines', () => {
   world.set('away', 'node-3')
   world.servers = ['node-1', 'node-2']
   world.pass(12_000)
-  assert.deepEqual(world.heard(), ['warning: node-3 does not answer: failing over to node-1 and node-2'])
+  assert.deepEqual(world.heard(), ['warning: node-3 does not respond: failing over to node-1 and node-2'])
   world.remove('node-3', 'node-1')
   world.pass(18_000)
   assert.deepEqual(world.heard(), [
-    'warning: node-3 was removed from the mesh after 12 s without an answer, as node-1 decided: 2 nodes go on',
+    'warning: node-3 was removed from the mesh after 12 s without a response, as decided by node-1: 2 nodes remain',
   ])
   world.set('catching-up', 'node-3')
   world.pass(750)
@@ -115,7 +115,7 @@ test('a node that fails before its join was logged is logged as failed', () => {
   world.pass(500)
   world.set('away', 'node-2')
   world.pass(2000)
-  assert.deepEqual(world.heard(), ['warning: node-2 does not answer'])
+  assert.deepEqual(world.heard(), ['warning: node-2 does not respond'])
   world.set('ready', 'node-2')
   world.pass(2000)
   assert.deepEqual(world.heard(), ['notice: node-2 is back after 2.0 s'])
@@ -130,7 +130,7 @@ test('a member that never replied to this node is logged as failed, after enough
   assert.deepEqual(world.heard(), ['notice: node-2 has joined the mesh: 3 nodes'])
   world.set('away', 'node-3')
   world.pass(6000)
-  assert.deepEqual(world.heard(), ['warning: node-3 does not answer'])
+  assert.deepEqual(world.heard(), ['warning: node-3 does not respond'])
 })
 
 test('a removed node that is a member again only for a moment gets no line', () => {
@@ -156,7 +156,7 @@ test('a node that fails and restarts gets two lines, although its former process
   world.pass(3000)
   world.restart('node-3')
   world.pass(5000)
-  assert.deepEqual(world.heard(), ['warning: node-3 does not answer', 'notice: node-3 is back after 1.0 s'])
+  assert.deepEqual(world.heard(), ['warning: node-3 does not respond', 'notice: node-3 is back after 1.0 s'])
 })
 
 test('the loss of a majority is logged with its consequence, and so is its return', () => {
@@ -165,7 +165,7 @@ test('the loss of a majority is logged with its consequence, and so is its retur
   world.lostShare = 1
   world.pass(20_000)
   assert.deepEqual(world.heard(), [
-    'warning: node-2 and node-3 do not answer: 2 of 3 nodes are gone, no reads or writes until one returns',
+    'warning: node-2 and node-3 do not respond: 2 of 3 nodes are gone, no reads or writes until one returns',
   ])
   world.set('ready', 'node-2')
   world.lostShare = 0
@@ -181,7 +181,7 @@ test('in a larger mesh the log gives the share of the keys that cannot be served
   world.lostShare = 0.3
   world.pass(5000)
   assert.deepEqual(world.heard(), [
-    'warning: d and e do not answer: 2 of 5 nodes are gone, no reads or writes of 30 % of the keys until one returns',
+    'warning: d and e do not respond: 2 of 5 nodes are gone, no reads or writes of 30 % of the keys until one returns',
   ])
 })
 
@@ -203,7 +203,7 @@ test('a node that was evicted logs its return, and not its view of other nodes m
   world.nodes.clear()
   world.pass(10_000)
   assert.deepEqual(world.heard(), [
-    'warning: the mesh has removed this node, as it did not answer: it joins again and fetches what it missed',
+    'warning: the mesh removed this node because it did not respond: rejoining and fetching missed writes',
   ])
   world.set('ready', 'node-1', 'node-2')
   world.pass(500)
@@ -211,7 +211,7 @@ test('a node that was evicted logs its return, and not its view of other nodes m
   world.isReady = true
   world.pass(5000)
   assert.deepEqual(world.heard(), [
-    'warning: this node is back with node-1 and node-2 after 11 s: it fetched 1 key in 0.5 s',
+    'warning: this node has reconnected to node-1 and node-2 after 11 s: it fetched 1 key in 0.5 s',
   ])
 })
 
@@ -222,7 +222,7 @@ test('a clean restart gets two lines: the node has left, the node is back', () =
   assert.deepEqual(world.heard(), [])
   world.remove('node-2', '')
   world.pass(1000)
-  assert.deepEqual(world.heard(), ['notice: node-2 has left the mesh in good order: 2 nodes go on'])
+  assert.deepEqual(world.heard(), ['notice: node-2 has left the mesh gracefully: 2 nodes remain'])
   world.restart('node-2')
   world.pass(5000)
   assert.deepEqual(world.heard(), ['notice: node-2 is back after 1.0 s'])
@@ -242,7 +242,7 @@ test('a mesh of thirty nodes logs only a few lines when it starts or loses ten n
   ])
   world.set('away', ...names.slice(0, 10))
   world.pass(10_000)
-  assert.deepEqual(world.heard(), ['warning: node-2, node-3, node-4 and 7 more nodes do not answer'])
+  assert.deepEqual(world.heard(), ['warning: node-2, node-3, node-4 and 7 more nodes do not respond'])
 })
 
 test('short interruptions are not logged', () => {

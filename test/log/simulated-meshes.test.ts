@@ -44,8 +44,8 @@ class Night {
 
 function waitingFor(one: string, other: string): string {
   const advice =
-    'Start the missing nodes, or mend the network. If a node is switched off and will not return, run:'
-  return `this node does not serve: the mesh waits for ${one} and ${other}. ${advice} hypercache forget ${one}; hypercache forget ${other}`
+    'Start the missing nodes, or fix the network. If a node is powered off and will not return, run:'
+  return `this node is not serving: the mesh is waiting for ${one} and ${other}. ${advice} hypercache forget ${one}; hypercache forget ${other}`
 }
 
 test('a starting mesh logs its nodes, and nothing more afterwards', () => {
@@ -55,7 +55,7 @@ test('a starting mesh logs its nodes, and nothing more afterwards', () => {
   for (const line of logged)
     assert.match(
       line,
-      /^looking for the nodes|^this node has (?:founded|joined n)|joined the mesh: \d nodes$/,
+      /^discovering the nodes|^this node has (?:bootstrapped|joined n)|joined the mesh: \d nodes$/,
     )
   night.pass(10 * CALM_MS)
   assert.deepEqual(night.read(), {})
@@ -71,8 +71,8 @@ test('a killed, cut-off or frozen node and a lost majority take at most three li
   night.pass(3000)
   mesh.start(2)
   night.calm()
-  const started = ['looking for the nodes of the mesh', 'this node has joined n0 and n1']
-  const killed = ['n2 does not answer', 'n2 is back after _ s']
+  const started = ['discovering the nodes of the mesh', 'this node has joined n0 and n1']
+  const killed = ['n2 does not respond', 'n2 is back after _ s']
   assert.deepEqual(night.read(), { n0: killed, n1: killed, n2: started })
 
   for (const other of addresses.slice(1)) {
@@ -83,15 +83,15 @@ test('a killed, cut-off or frozen node and a lost majority take at most three li
   world.heal()
   night.calm()
   const cutOff = [
-    'n0 does not answer: failing over to n1',
-    'n0 was removed from the mesh after _ s without an answer, as n1 decided: 2 nodes go on',
+    'n0 does not respond: failing over to n1',
+    'n0 was removed from the mesh after _ s without a response, as decided by n1: 2 nodes remain',
     'n0 is back after _ s',
   ]
   assert.deepEqual(night.read(), {
     n0: [
-      'n1 and n2 do not answer: 2 of 3 nodes are gone, no reads or writes until one returns',
+      'n1 and n2 do not respond: 2 of 3 nodes are gone, no reads or writes until one returns',
       waitingFor('n1', 'n2'),
-      'this node is back with n1 and n2 after _ s',
+      'this node has reconnected to n1 and n2 after _ s',
     ],
     n1: cutOff,
     n2: cutOff,
@@ -101,7 +101,7 @@ test('a killed, cut-off or frozen node and a lost majority take at most three li
   night.pass(5000)
   world.resume(addresses[1]!)
   night.calm()
-  const frozen = ['n1 does not answer: failing over to n2', 'n1 is back after _ s']
+  const frozen = ['n1 does not respond: failing over to n2', 'n1 is back after _ s']
   const stoodStill = 'this node was paused for _ s: its process was stopped, or got no CPU time'
   assert.deepEqual(night.read(), { n0: frozen, n1: [stoodStill], n2: frozen })
 
@@ -110,7 +110,7 @@ test('a killed, cut-off or frozen node and a lost majority take at most three li
   for (const number of [0, 1]) mesh.start(number)
   night.calm()
   assert.deepEqual(night.read().n2, [
-    'n0 and n1 do not answer: 2 of 3 nodes are gone, no reads or writes until one returns',
+    'n0 and n1 do not respond: 2 of 3 nodes are gone, no reads or writes until one returns',
     waitingFor('n0', 'n1'),
     'n0 and n1 are back after _ s: all keys can be read and written again',
   ])

@@ -78,8 +78,8 @@ test('status, members, explain and repair show a mesh and mend it', async () => 
   await overviewWhen(a, ({ nodes }) => nodes[2]!.state === 'unreachable')
   const expected = {
     status: /^node-3 +unreachable .* - /m,
-    'explain k': /No answer from node-3/,
-    repair: /incomplete.*\nNo answer from node-3/,
+    'explain k': /No response from node-3/,
+    repair: /incomplete.*\nNo response from node-3/,
   }
   for (const [line, text] of Object.entries(expected)) {
     const { code, out } = await hypercache(a, line)
@@ -131,7 +131,7 @@ test('a drain shows its progress, and fails if the time for the handover runs ou
   await callApi(a, 'POST /cluster/rebalance')
   const { code, err, out } = await draining
   assert.match(err, /node-2 has yet to hand over \d+ slots/)
-  assert.match(out, /node-2 ran out of time/)
+  assert.match(out, /node-2 timed out/)
   assert.equal(code, 1)
 })
 
@@ -161,19 +161,22 @@ test('status and doctor name the node for which the mesh waits, and forget goes 
   const [a, b, c] = mesh.nodes
   const keys = await fill(a, 100)
   await overviewWhen(a, ({ nodes }) => nodes.every(({ figures }) => figures?.keys === keys.length))
-  assert.match((await hypercache(a, 'forget node-2')).err, /node-2 answers: stop it with hypercache drain/)
+  assert.match(
+    (await hypercache(a, 'forget node-2')).err,
+    /node-2 is still responding: stop it with hypercache drain/,
+  )
   await Promise.all([b.kill(), c.kill()])
   const restarting = mesh.add({ id: 'node-2' })
   await overviewWhen(a, ({ awaited }) => awaited.map(({ name }) => name).join() === 'node-3')
   for (const line of ['status', 'doctor']) {
     const { code, out } = await hypercache(a, line)
-    assert.match(out, /waits for node-3[\s\S]*hypercache forget node-3/, line)
+    assert.match(out, /waiting for node-3[\s\S]*hypercache forget node-3/, line)
     assert.equal(code, 1, line)
   }
   assert.match((await send(a, ['CLUSTER', 'INFO']))[0], /cluster_state:fail/)
   const { code, err, out } = await hypercache(a, 'forget node-3')
-  assert.match(err, /^Writes that only node-3 .* will be lost.*Make sure that node-3 is switched off/)
-  assert.deepEqual([code, out], [0, 'The mesh goes on without node-3.\n'])
+  assert.match(err, /^Writes that only node-3 .* will be lost.*Make sure that node-3 is powered off/)
+  assert.deepEqual([code, out], [0, 'The mesh continues without node-3.\n'])
   assert.deepEqual(await send(await restarting, ['EXISTS', ...keys]), ['100'])
 })
 
@@ -184,7 +187,7 @@ test('status and doctor give the command that dissolves one of two meshes, and i
   await using stranger = await secondMesh(mesh)
   for (const line of ['status', 'doctor']) {
     const { code, out } = await hypercache(a, line)
-    assert.match(out, /Two meshes were founded[\s\S]*hypercache dissolve [0-9a-f]{14}/, line)
+    assert.match(out, /Two meshes were bootstrapped[\s\S]*hypercache dissolve [0-9a-f]{14}/, line)
     assert.equal(code, 1, line)
   }
   assert.equal((await hypercache(a, 'dissolve 123')).code, 1)
@@ -201,7 +204,7 @@ test('a repair is not complete at a node that has not joined its mesh', async (c
     () => hypercache(undefined, `repair --port ${port}`),
     ({ code }) => code !== 3,
   )
-  assert.match(out, /^Repair is incomplete.*\nNo keys are served: .* waits for the seeds .* is joining/)
+  assert.match(out, /^Repair is incomplete.*\nNo keys are served: .* is waiting for the seeds .* is joining/)
   assert.equal(code, 1)
 })
 
@@ -241,7 +244,7 @@ test('wrong arguments end with 2, and a node that cannot be asked with 3', async
     ['status --url redis://host', 2, /--url http/],
     ['repair', 3, /--http-admin-token/],
     ['status --http-read-token another-token-than-that', 3, /token is wrong/],
-    [`status --url http://127.0.0.1:${node.port}`, 3, /no node answers/],
+    [`status --url http://127.0.0.1:${node.port}`, 3, /no node responds/],
   ]
   for (const [line, expected, text] of cases) {
     const { code, err, out } = await hypercache(node, line, reader)

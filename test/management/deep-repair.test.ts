@@ -19,7 +19,7 @@ test('repair --deep replaces outvoted copies, saves the value of a primary, and 
   await send(primary, ['DEBUG', 'CORRUPT', 'b'])
   const { code, out } = await hypercache(replica, 'repair --deep')
   assert.match(out, new RegExp(`^key a: the copy at ${replica!.name} differed .* was replaced$`, 'm'))
-  assert.match(out, /^Deep repair is complete: \d keys equal at all owners, 2 repaired\.$/m)
+  assert.match(out, /^Deep repair is complete: \d keys equal on all owners, 2 repaired\.$/m)
   assert.equal(code, 0)
   const savedAs = /^key b: the primary .* saved for 7 days as "(.*)"$/m.exec(out)![1]!
   const restore = `return redis.call('RESTORE', KEYS[2], 0, redis.call('GET', KEYS[1]))`

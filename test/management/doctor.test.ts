@@ -51,8 +51,8 @@ test('a healthy mesh has no finding; then a wrong clock, lost UDP, another versi
   assert.equal(found.split('\n').length, 3, found)
   await finds(`--port ${faulty.port}`, 1, clock)
   faulty.freeze()
-  await finds(`--url http://127.0.0.1:${mesh.at(0).port + 2000}`, 1, /problem ports node-3 does not answer/)
-  await finds(first, 1, /warning ports .* HTTP port of node-3 .*the port is open, but no node answers/)
+  await finds(`--url http://127.0.0.1:${mesh.at(0).port + 2000}`, 1, /problem ports node-3 does not respond/)
+  await finds(first, 1, /warning ports .* HTTP port of node-3 .*the port is open, but no node responds/)
 })
 
 test('weak secrets, other tokens, other settings, closed ports and a cut link are found', async () => {
@@ -97,16 +97,20 @@ test('a node that cannot join is explained at both ends', async (context) => {
     context.after(() => node.kill())
     await finds(port, 1, finding)
   }
-  await join(`--seeds 127.0.0.1:${await freePort()}`, /new has not joined: no answer from/)
+  await join(`--seeds 127.0.0.1:${await freePort()}`, /new has not joined: no response from/)
   const refused = /new has not joined: the handshake with .* fails/
   await join(`--seeds ${seed.busAddress} --mesh-name ours --mesh-secret not-${SECRET}`, refused)
-  await finds(`--url ${seed.httpUrl}`, 0, /warning secrets .* seed refused messages with another mesh-secret/)
+  await finds(
+    `--url ${seed.httpUrl}`,
+    0,
+    /warning secrets .* seed refused messages with a different mesh-secret/,
+  )
   // The name of the mesh goes into the key, so another name would look like another secret.
   await join(
     `--seeds ${seed.busAddress} --mesh-name ours --mesh-secret ${SECRET} --key-groups other:`,
     refused,
   )
-  await finds(`--url ${seed.httpUrl}`, 0, /warning settings .* seed refused messages of another mesh/)
+  await finds(`--url ${seed.httpUrl}`, 0, /warning settings .* seed refused messages from another mesh/)
 })
 
 test('a node that has left says so, and does not blame the network', async () => {
@@ -129,7 +133,7 @@ test('before a start, taken ports, silent seeds and a missing secret are found',
     ...[`TCP port ${node.port}`, `TCP port ${bus}`, `UDP port ${bus}`].map(
       (port) => new RegExp(`${port} cannot be opened .EADDRINUSE`),
     ),
-    /warning ports The seed 127.* does not answer/,
+    /warning ports The seed 127.* does not respond/,
     /problem secrets The seed 192.* there is no mesh-secret/,
   )
 })

@@ -118,7 +118,7 @@ export function settled(node: Target, count: number): Promise<Overview> {
     node,
     ({ nodes, state, summary }) =>
       state !== 'down' &&
-      !summary.includes('changing their owners') &&
+      !summary.includes('being rebalanced') &&
       nodes.length === count &&
       nodes.every((one) => one.state === 'serving' && one.figures?.slotsImporting === 0),
   )

@@ -137,7 +137,7 @@ test('one node reports for a whole mesh', async (context) => {
   await context.test('without a quorum the mesh is down', async () => {
     await Promise.all([b.kill(), mesh.nodes[2].kill()])
     const summary =
-      'No keys are served: the mesh waits for node-2 and node-3. node-1 has no quorum; node-2 and node-3 are unreachable.'
+      'No keys are served: the mesh is waiting for node-2 and node-3. node-1 has no quorum; node-2 and node-3 are unreachable.'
     await overviewWhen(a, (overview) => overview.state === 'down' && overview.summary === summary)
     await a.kill()
   })
@@ -218,7 +218,7 @@ test('a node in a long script is slow from both sides, and does not blame its pe
     await overviewWhen(node, ({ summary }) => summary.includes('wait: node-2 is slow.'))
   assert.equal((await callApi(a, 'POST /cluster/drain', { node: 'node-2' })).body.code, 'BUSY')
   assert.equal((await callApi(b, 'GET /internal/keys')).body.code, 'BUSY')
-  assert.match((await get(a, '/cluster/owners/k')).summary, /No answer from node-2/)
+  assert.match((await get(a, '/cluster/owners/k')).summary, /No response from node-2/)
   await send(b, ['SCRIPT', 'KILL'])
   await killed
 })

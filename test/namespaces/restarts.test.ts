@@ -119,7 +119,7 @@ test(
         const node = machines.nodes[0]!
         await eventually(
           () => node.output,
-          () => /waits for the seeds|ready to accept/.test(node.output),
+          () => /is waiting for the seeds|ready to accept/.test(node.output),
         )
         assert.equal(await machines.isReady(0), false)
         const reads = machines.read(0)

@@ -123,7 +123,7 @@ test('the views of the data', { timeout: 600_000 }, async (context) => {
     await page.fill('#edit-0', 'mine')
     await call('SET', 'k', 'theirs')
     await page.click('#edit-confirm')
-    await shows(page, '#edit-error', 'somebody has changed the key')
+    await shows(page, '#edit-error', 'the key was modified concurrently')
     await isAccessible(page)
     await keyboard.press('Escape')
     assert.match(await call('GETDEL', 'k'), /theirs/)
@@ -157,7 +157,7 @@ test('the views of the data', { timeout: 600_000 }, async (context) => {
     }
     void load()
     await openView(page, 'Top')
-    await shows(page, '#hot tbody tr:first-child', /visitors:todaySORT.*ms a second/)
+    await shows(page, '#hot tbody tr:first-child', /visitors:todaySORT.*ms per second/)
     await shows(page, '#largest tbody tr:first-child', 'visitors:todayset')
     await shows(page, '#prefixes', 'session:*500')
     await shows(page, '#streams', 'orders30billing1426')

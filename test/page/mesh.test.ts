@@ -55,7 +55,7 @@ test('the page of a mesh', { timeout: 600_000 }, async (context) => {
       const figures =
         /serving.*3\d\d keys3\d % of slots\s+1,000 keys100 % of slots.*% of 256 MB\s+[1-9][\d,]* \/ s.*p99 [\d.,]+ ms/s
       for (const { name } of mesh.members) await shows(page, rowOf(name), figures)
-      await shows(page, '#totals', /100\.0 %.*a second.*\d ms.*1,000.*of 768 MB/s)
+      await shows(page, '#totals', /100\.0 %.*per second.*\d ms.*1,000.*of 768 MB/s)
       const { text, value } = await lookUp(page, 'user:42')
       assert.equal(value, USER)
       assert.match(
@@ -82,7 +82,7 @@ test('the page of a mesh', { timeout: 600_000 }, async (context) => {
     await shows(page, rowOf('node-1'), /[45]\d\d keys(?:49|50|51) % of slots/)
     await shows(page, '#totals', '1,000')
     await picture(page, 'page-phone')
-    await shows(page, '#events', /node-2 (?:does not answer|is unreachable)/)
+    await shows(page, '#events', /node-2 (?:does not respond|is unreachable)/)
     await isAccessible(page)
     await mesh.restart(mesh.at(1))
     await shows(page, '#summary', '3 nodes, all keys are served')
@@ -117,7 +117,7 @@ test('the page of a mesh', { timeout: 600_000 }, async (context) => {
 
   await context.test('notices that its own node is frozen, offers another node, and reconnects', async () => {
     mesh.at(0).freeze()
-    await shows(page, '#lost', /connection to the node is lost.*What you see is from \d\d:/)
+    await shows(page, '#lost', /connection to the node is lost.*Showing data from \d\d:/)
     mesh.at(0).thaw()
     assert.equal(await page.getAttribute('#lost a', 'href'), urlOf(mesh.at(1)))
     await shows(page, '#connection', 'Live from node-1')
@@ -168,9 +168,9 @@ test('each view says what is wrong when two of three nodes are gone', {
   }
   await check('Overview', rowOf('node-1'), /unreachable/)
   await check('Keys', '#found', /CLUSTERDOWN/, ['Key or pattern', 'user:42'])
-  await check('Top', '#top-note', /node-1 has not answered/)
+  await check('Top', '#top-note', /node-1 has not responded/)
   assert.doesNotMatch(await page.innerText('#largest'), /There are no keys/)
-  await check('Slow log', '#slow', /Request|No request has been slow/)
+  await check('Slow log', '#slow', /Request|No slow requests/)
   await check('Console', '#replies', /CLUSTERDOWN|NOREPLICAS/, ['Command', 'SET greeting hello'])
   assert.deepEqual(await page.pageErrors(), [])
 })

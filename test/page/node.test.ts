@@ -145,6 +145,6 @@ test('the page of a node without tokens', { timeout: 600_000 }, async (context) 
       await tab.close()
     }
     const rebound = await openPage(browser, `http://evil.test:${port}/`)
-    await shows(rebound, 'body', 'this host name has no access')
+    await shows(rebound, 'body', 'this host name is not allowed')
   })
 })

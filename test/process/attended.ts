@@ -48,7 +48,11 @@ async function serves(server: ChildServer, witness: RespSocket, password: string
   assert.equal(show(await newcomer.call('SET', 'newcomer', 'here')), '+OK', 'a new client is served')
   assert.equal(show(await newcomer.call('GET', 'newcomer')), '"here"', 'a new client is served rightly')
   newcomer.destroy()
-  assert.doesNotMatch(server.output, /unhandled|uncaught|unexpected error|defect/i, 'nothing escaped')
+  assert.doesNotMatch(
+    server.output,
+    /unhandled|uncaught|unexpected error|because of a bug/i,
+    'nothing escaped',
+  )
 }
 
 /** Reads one number of INFO. */

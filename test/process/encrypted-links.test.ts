@@ -164,7 +164,7 @@ test('a relay that flips, drops, repeats and swaps bytes changes no value and en
     `changed: ${counts.tcp} chunks of TCP, ${counts.udp} datagrams; checked: ${counts.reads} values`,
   )
   assert.deepEqual([wrong, mesh.running.length], [[], 3])
-  assert.match(mesh.members.map(({ server }) => server.output).join(), /TLS has found changed bytes/)
+  assert.match(mesh.members.map(({ server }) => server.output).join(), /TLS integrity check failed/)
 })
 
 test('the secret of three nodes and an edge key are rotated under 5,000 operations per second, and none fails', async (context) => {
@@ -195,7 +195,7 @@ test('the secret of three nodes and an edge key are rotated under 5,000 operatio
   const clients = [...(await Promise.all([0, 1, 2].map((at) => mesh.at(at).connect()))), atEdge]
   const load = new SteadyLoad(clients)
   context.after(() => load.stop())
-  const give = async (at: number, text: string | Buffer, line = /was read again/g): Promise<void> => {
+  const give = async (at: number, text: string | Buffer, line = /was reloaded/g): Promise<void> => {
     const { server } = mesh.at(at)
     const count = () => server.output.match(line)?.length ?? 0
     const before = count()

@@ -36,7 +36,7 @@ test('for a killed node, a frozen node and a lost majority the log names nodes a
     const [first, second, third] = await mesh.primaryAndReplicas()
     await first.kill()
     for (const other of [second, third]) {
-      await logs(other, `${first.name} does not answer: failing over to ${second.name}`)
+      await logs(other, `${first.name} does not respond: failing over to ${second.name}`)
     }
     await mesh.restart(first)
     await mesh.formed(3, 60_000)
@@ -48,7 +48,7 @@ test('for a killed node, a frozen node and a lost majority the log names nodes a
 
     second.freeze()
     for (const other of [first, third]) {
-      await logs(other, `${second.name} does not answer: failing over to ${third.name}`)
+      await logs(other, `${second.name} does not respond: failing over to ${third.name}`)
     }
     second.thaw()
     await logs(second, 'this node was paused for _ s: its process was stopped, or got no CPU time')

@@ -175,7 +175,7 @@ test('a long function whose commands depend on library state ends in an error', 
     `#!lua name=state\nlocal n = 0 redis.register_function('count', function() ${body} end)`,
   )
   await runner.call('FCALL', 'count', '0')
-  assert.match(await text(runner, 'FCALL', 'count', '0'), /called other commands when it was repeated/)
+  assert.match(await text(runner, 'FCALL', 'count', '0'), /called different commands when it was rerun/)
 })
 
 test('before the threshold other clients wait, and never see half of a script', PATIENCE, async () => {

@@ -122,9 +122,11 @@ async function stopAllAndStart(mesh: MeshProcesses): Promise<void> {
 async function assertOldPeerIsRefused(mesh: MeshProcesses, dir: string, oldProtocol: number): Promise<void> {
   const peer = await mesh.add(['--dir', dir])
   const logs = (): string => mesh.members.map(({ server }) => server.output).join('\n')
-  const reason = `speaks version ${oldProtocol} of the protocol between nodes, this node version ${PROTOCOL}`
+  const reason = `speaks version ${oldProtocol} of the peer protocol, this node version ${PROTOCOL}`
   await eventually(logs, () => logs().includes(`${reason}. Upgrade that node.`))
-  await eventually(logs, () => /speaks (another )?version.* of the protocol/.test(peer.server.output))
+  await eventually(logs, () =>
+    /speaks (a different )?version.* of the peer protocol/.test(peer.server.output),
+  )
   await peer.kill()
   await mesh.formed(3)
 }
@@ -164,7 +166,7 @@ test('a mesh with disks is upgraded from the last release', { timeout: 400_000 }
   assert.deepEqual(await sendKept(mesh, 1), kept)
   await untilReply(mesh.at(0), ['GET', 'logged'], ({ value }) => value === 'after the snapshot')
   // A node that cannot read its files refills from the others, which would hide a change of the format.
-  for (const { server } of mesh.members) assert.match(server.output, /the disk is loaded.*"keys":[1-9]/)
+  for (const { server } of mesh.members) assert.match(server.output, /data loaded from disk.*"keys":[1-9]/)
   for (const [, path] of disks)
     assert.doesNotMatch(readdirSync(join(path!, 'appendonlydir')).join(), /damaged/)
   await eventually(

@@ -220,7 +220,7 @@ test('plain text on a TLS port and TLS on a plain port each get an answer and on
 test('the command line works over HTTPS, and sends nothing to a node of another CA', async () => {
   assert.match((await hypercache(undefined, `members ${flagsFor(entry)}`)).out, /node-3/)
   const { out } = await hypercache(undefined, `doctor ${flagsFor(entry)}`)
-  assert.match(out, /reaches the client port and the HTTP port of each node/)
+  assert.match(out, /can reach the client and HTTP ports of each node/)
   assert.match(out, /^ok +certificates +The certificates of 3 nodes are valid/m)
   const foreign = new CertificateFiles(new Authority())
   const { code, err } = await hypercache(
@@ -249,12 +249,12 @@ test('the doctor finds the expired, expiring, misnamed and mismatched certificat
   )
   assert.match(out, /"problem","text":"n0: the certificate in tls-cert-file has expired/)
   assert.match(out, /"warning","text":"n1: the certificate in tls-cert-file expires in 3.0 days/)
-  assert.match(out, /n1: its certificate is not for 127.0.0.1/)
-  assert.match(out, /n2: its new files cannot be used \(tls-key-file: this key does not belong/)
+  assert.match(out, /n1: its certificate is not valid for 127.0.0.1/)
+  assert.match(out, /n2: its new files cannot be used \(tls-key-file: this key does not match/)
   assert.match(out, /Clients with TLS cannot reach plain-1/)
   const early = await hypercache(undefined, `doctor --before-start --tls-port 1 ${files[2]!.flags.join(' ')}`)
-  assert.match(early.out, /this key does not belong/)
-  await assert.rejects(startNode(optionsOf(files[2]!)), /tls-key-file: this key does not belong/)
+  assert.match(early.out, /this key does not match/)
+  await assert.rejects(startNode(optionsOf(files[2]!)), /tls-key-file: this key does not match/)
 })
 
 test('with port 0, hypercache mesh and hypercache ping have only TLS', async (t) => {

@@ -91,7 +91,7 @@ test('a recovery and a read fail if their quorum is no majority', () => {
   fails(() => first.readIndex.flush(), 'A read needs the votes of a majority.')
   world.cut(1, 2)
   world.kill(0)
-  fails(() => world.run(1000), 'A recovery hears a majority.')
+  fails(() => world.run(1000), 'A recovery requires replies from a majority.')
 })
 
 test('a replica does not begin to serve, and a primary does not serve without a term', () => {
@@ -122,8 +122,8 @@ test('a pending slot skips no phase', () => {
   fails(() => pending.restUntil(7, 0), 'Only a pending slot pauses.')
   fails(() => pending.markQueried(7, query, 0), 'Only a due slot is queried.')
   pending.begin(7, true, '', 1)
-  fails(() => pending.exchange(7), 'A pull or push follows enough replies.')
-  fails(() => pending.restUntil(7, Number.NaN), 'A pause ends.')
+  fails(() => pending.exchange(7), 'A pull or push requires enough replies.')
+  fails(() => pending.restUntil(7, Number.NaN), 'A pause must be finite.')
   fails(() => pending.begin(SLOT_COUNT, true, '', 1), 'A pending slot is a hash slot.')
 })
 
@@ -141,14 +141,14 @@ test('a digest query starts once, and takes one result for each request', () => 
 
 test('a tail is rolled back only after its end, and takes no writes then', () => {
   const tails = new Tails(loneNode().space, true, TAIL_EVENTS)
-  fails(() => tails.open(7, 1, 0), 'Slots that are together share one tail.')
-  fails(() => tails.noteServed(0, TERM_MAX + 1), 'A served term was checked before.')
+  fails(() => tails.open(7, 1, 0), 'In single-primary mode, all slots share one tail.')
+  fails(() => tails.noteServed(0, TERM_MAX + 1), 'A term must be validated before it is served.')
   const tail = tails.open(0, 1, 5)
-  fails(() => tail.commit(4), 'The committed version only rises.')
+  fails(() => tail.commit(4), 'The committed version must never decrease.')
   fails(() => tails.discardKeys(tail), 'Only a tail that has ended is rolled back.')
   tails.forget(tail)
-  fails(() => tails.forget(tail), 'A tail ends once.')
-  fails(() => tails.add(tail, { bytes: NOTHING, starts: [], last: 6 }), 'Only an open tail takes writes.')
+  fails(() => tails.forget(tail), 'A tail must complete only once.')
+  fails(() => tails.add(tail, { bytes: NOTHING, starts: [], last: 6 }), 'Only an open tail accepts writes.')
 })
 
 test('peers cannot raise a term so far that the next own claim overflows', () => {

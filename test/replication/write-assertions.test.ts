@@ -46,7 +46,7 @@ test('a peer counts once for a batch, and a minority confirms nothing', () => {
   const batchOf = (...peerIds: string[]) => new Batch(1, new ByteWriter(), { peerIds, acksForQuorum: 1 })
   const batch = batchOf('b')
   batch.onNay()
-  assert.throws(() => batch.onAck(), /Each peer counts once/)
+  assert.throws(() => batch.onAck(), /A peer must be counted only once/)
   assert.throws(() => batchOf('b', 'c', 'd').onAck(), /only when enough owners hold it/)
 })
 

@@ -101,7 +101,7 @@ test('a frame is answered early up to its last batch, and needs no second messag
 test('an early reply that is not confirmed is corrected', () => {
   const { answers, barrier } = serve([7])
   barrier.onBatchFailed()
-  assert.match(answers[0]!, /-TIMEOUT the write was run but not confirmed/)
+  assert.match(answers[0]!, /-TIMEOUT the write was run but not acknowledged/)
 })
 
 test('a frame is not answered early if one of its writes needs more copies than that of the requesting node', () => {

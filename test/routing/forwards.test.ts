@@ -110,7 +110,7 @@ test('a request to an overloaded node is repeated twice, and then the client get
     }
     assert.ok(wait() < 40)
     assert.deepEqual(replies, [
-      '-TRYAGAIN too many requests wait for the primary of the slot: nothing was run\r\n',
+      '-TRYAGAIN too many requests are waiting for the primary of the slot: nothing was run\r\n',
     ])
     assert.deepEqual([forwards.count, forwards.counters.overloaded], [0, 1])
   }
@@ -265,6 +265,6 @@ test('a read goes to the next primary only if it is short: a long one may have e
   requests[0]!.callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
   wait()
   forwards.flush()
-  assert.match(replies.join(), /^-TIMEOUT .* no other node runs it\r\n$/)
+  assert.match(replies.join(), /^-TIMEOUT .* it is not retried on another node\r\n$/)
   assert.deepEqual([requests[1]!.peerId, requests[1]!.bytes < 100], ['next', true])
 })

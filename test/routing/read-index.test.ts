@@ -130,7 +130,7 @@ test('a read without a quorum of votes in time is refused, with nothing changed'
   pass(stage, 1500)
   assert.match(
     client.read(),
-    /^-TRYAGAIN the slot changed hands: nothing was changed\r\n$/,
+    /^-TRYAGAIN the slot moved to another primary: nothing was changed\r\n$/,
     'the other one runs again',
   )
   stage.settle(() => client.hasReply)

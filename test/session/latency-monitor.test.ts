@@ -102,5 +102,5 @@ test('the report shows whether anything was slow and gives advice', () => {
   const report = latencyReport(monitor, 11)
   assert.match(report, /command: 2 latency spikes \(average 15ms, mean deviation 5ms, period 5\.00 sec\)/)
   assert.match(report, /SLOWLOG GET/)
-  assert.doesNotMatch(report, /times to live/)
+  assert.doesNotMatch(report, /TTLs/)
 })

@@ -41,7 +41,7 @@ function forgetAwaited(mesh: DataMesh, number: number): void {
 test('two empty disks of three bootstrap no mesh, and name the missing seed', () => {
   const scene = startTwoEmpty({})
   assert.match(scene.at(0).call('SET lock B NX'), /^-/)
-  assert.match(status(scene.mesh, 0).summary, /waits for the seeds 10\.0\.0\.3:16379/)
+  assert.match(status(scene.mesh, 0).summary, /is waiting for the seeds 10\.0\.0\.3:16379/)
   assert.match(scene.lines.join('\n'), /seeds 10\.0\.0\.3:16379\. .*a new mesh needs all seeds/)
   scene.start([2])
   scene.runFor(10_000)

@@ -188,7 +188,7 @@ test('errors without effect count as refusals, -TIMEOUT as unknown, any other er
   const write = did(0, 0, 'SET r a')
   conclude(write, error('NOREPLICAS Not enough good replicas to write.'), 5)
   assert.equal(write.outcome, 'failed')
-  conclude(write, error('TIMEOUT the write was run but not confirmed'), 5)
+  conclude(write, error('TIMEOUT the write was run but not acknowledged'), 5)
   assert.equal(write.outcome, 'open')
   assert.equal(write.returnedMs, Number.POSITIVE_INFINITY)
   assert.throws(() => conclude(write, error('NOTPRIMARY this node is not the primary of the slot'), 5))

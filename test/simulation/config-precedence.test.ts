@@ -102,7 +102,7 @@ test('doctor warns of an overridden password, and a restart of all nodes with a 
     scene.restart()
     assert.equal(scene.at(0).call('AUTH the-leaked-password'), '+OK')
     assert.deepEqual(warningsOf(scene.mesh, 0), [
-      'CONFIG SET overrides the requirepass in the configuration of n0, n1 and n2, also after a restart.',
+      'CONFIG SET overrides the requirepass in the configuration of n0, n1 and n2, even after a restart.',
     ])
     directives.requirepass = 'the-rotated-password'
     scene.restart()
@@ -151,7 +151,7 @@ test('a mesh without any key does not store a secret, and says so', () => {
   scene.restart()
   assert.deepEqual(scene.mesh.up[0]!.node.state.config.get(['http-token']), ['http-token', ''])
   assert.equal(valuesOf(scene, 'timeout'), '50 50 50')
-  assert.match(scene.lines.join(), /a secret of CONFIG SET cannot be restored/)
+  assert.match(scene.lines.join(), /a secret set by CONFIG SET cannot be restored/)
 })
 
 test('plain secrets in the files of 0.1.0 load, and a snapshot removes them', (t) => {

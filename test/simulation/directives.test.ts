@@ -34,7 +34,7 @@ test('when CONFIG SET replies, all nodes have the directives of the mesh, and on
   for (const words of ['appendonly yes', ['save', '60 1']])
     assert.match(
       client.call(['CONFIG', 'SET', ...(typeof words === 'string' ? words.split(' ') : words)]),
-      /^-ERR .*(?:it is set at the start|no mode with snapshots alone)/,
+      /^-ERR .*(?:it can only be set at startup|snapshot-only persistence is not supported)/,
     )
   assert.equal(client.call(['CONFIG', 'SET', 'save', '', 'appendonly', 'no', 'appendfsync', 'no']), '+OK')
   for (const request of ['MULTI', 'CONFIG SET timeout 77']) client.call(request)
@@ -206,8 +206,8 @@ test('doctor names each value that a restart of all nodes would undo, and that r
   assert.deepEqual(warningsOf(mesh, replica), [])
   at(replica).call('CONFIG SET timeout 500 maxmemory-policy allkeys-lru maxmemory-samples 5')
   assert.deepEqual(warningsOf(mesh, replica).sort(), [
-    'A restart of all nodes would undo the change of maxmemory-policy: the configuration of n0, n1 and n2 has another value.',
-    'A restart of all nodes would undo the change of timeout: the configuration of n1 and n2 has another value.',
+    'A restart of all nodes would undo the change of maxmemory-policy: the configuration of n0, n1 and n2 has a different value.',
+    'A restart of all nodes would undo the change of timeout: the configuration of n1 and n2 has a different value.',
   ])
   for (const number of [0, 1, 2]) mesh.crash(number, false)
   for (const number of [0, 1, 2]) mesh.start(number)

@@ -70,7 +70,7 @@ test('a node refuses a folder with both manifests damaged, and refills when the 
   const { image } = disk
   scene.start()
   runUntil(mesh, 'the node refuses', () => scene.failures.length > 0, 50)
-  assert.match(scene.failures.pop()!, /^both copies of the manifest .*move the folder away/)
+  assert.match(scene.failures.pop()!, /^both copies of the manifest .*move the directory away/)
   assert.deepEqual(disk.image, image)
   scene.losePower()
   disk.image = new Map()

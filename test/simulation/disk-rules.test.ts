@@ -171,7 +171,11 @@ const SCENES: Readonly<Record<keyof typeof DISK_RULES, Scene>> = {
     for (const numbers of [[0, 1], [2], [3]]) {
       scene.start(numbers)
       scene.runFor(60_000)
-      assert.match(scene.at(0).call('GET changed'), /^-LOADING the mesh waits/, 'violation: old disks serve')
+      assert.match(
+        scene.at(0).call('GET changed'),
+        /^-LOADING the mesh is waiting/,
+        'violation: old disks serve',
+      )
     }
     scene.start([4])
     runUntilCalm(mesh)

@@ -154,7 +154,7 @@ test('while the mesh waits for a machine, requests name it, and forget goes on w
   scene.losePower()
   scene.start([0, 1])
   scene.runFor(120_000)
-  assert.match(scene.at(0).call('GET a'), new RegExp(`LOADING the mesh waits for the data of ${name}:`))
+  assert.match(scene.at(0).call('GET a'), new RegExp(`LOADING the mesh is waiting for the data of ${name}:`))
   assert.match(scene.at(1).call('SET a 2'), /LOADING/)
   for (const { node } of scene.mesh.up) node.state.mesh.forget(id)
   runUntil(scene.mesh, 'both are ready', () => scene.mesh.up.every(({ mesh }) => mesh.isReady))
@@ -170,9 +170,12 @@ test('during the roll call, a client with a password learns at once which machin
   scene.runFor(10_000)
   const startMs = scene.mesh.world.nowMs
   for (const login of ['AUTH secret', 'AUTH shop basket', 'HELLO 3 AUTH default secret'])
-    assert.match(scene.at(0).call(login), new RegExp(`^-LOADING the mesh waits for the data of ${name}:`))
+    assert.match(
+      scene.at(0).call(login),
+      new RegExp(`^-LOADING the mesh is waiting for the data of ${name}:`),
+    )
   for (const request of ['AUTH wrong', 'GET a'])
-    assert.match(scene.at(0).call(request), /^-LOADING the mesh waits for nodes that hold its data/)
+    assert.match(scene.at(0).call(request), /^-LOADING the mesh is waiting for nodes that hold its data/)
   assert.ok(scene.mesh.world.nowMs - startMs < 1000)
 })
 
@@ -184,8 +187,8 @@ test('during the roll call, a node with an empty disk also names the missing mac
   scene.start([0, 1])
   scene.runFor(10_000)
   const startMs = scene.mesh.world.nowMs
-  assert.match(scene.at(0).call('AUTH secret'), /^-LOADING the mesh waits for the data of n2:/)
-  assert.match(scene.at(0).call('AUTH wrong'), /^-LOADING the mesh waits for nodes that hold its data/)
+  assert.match(scene.at(0).call('AUTH secret'), /^-LOADING the mesh is waiting for the data of n2:/)
+  assert.match(scene.at(0).call('AUTH wrong'), /^-LOADING the mesh is waiting for nodes that hold its data/)
   assert.ok(scene.mesh.world.nowMs - startMs < 1000)
   scene.start([2])
   runUntilCalm(scene.mesh)
@@ -201,7 +204,7 @@ test('with two empty disks of three the mesh waits for the operator', () => {
   for (const number of [0, 1]) scene.mesh.disks[number]!.image = new Map()
   scene.start()
   scene.runFor(60_000)
-  assert.match(scene.at(2).call('GET a'), /LOADING the mesh waits for the data of .* and /)
+  assert.match(scene.at(2).call('GET a'), /LOADING the mesh is waiting for the data of .* and /)
   for (const id of ids) scene.mesh.nodes[2]!.node.state.mesh.forget(id)
   runUntilCalm(scene.mesh)
   assert.match(scene.at(0).call('INCR a'), /2/)
@@ -213,7 +216,7 @@ test('the disk of another node is refused', () => {
   scene.mesh.disks[1]!.image = scene.mesh.disks[0]!.image
   scene.start([1])
   scene.runFor(5000)
-  assert.match(scene.failures.join(), /belong to the node .*: give each node a folder of its own/)
+  assert.match(scene.failures.join(), /belong to the node .*: give each node its own/)
   assert.match(scene.at(0).call('SET a 1'), /OK/)
 })
 
@@ -240,7 +243,7 @@ test('damaged files are kept aside, and the node refills from the others', () =>
   scene.start([1])
   runUntilCalm(scene.mesh)
   assert.deepEqual(scene.diskOf(1).figures.damagedFiles(), ['damaged.log.1'])
-  assert.ok(scene.lines.some((line) => /log.1 is damaged at byte \d+: the files are kept aside/.test(line)))
+  assert.ok(scene.lines.some((line) => /log.1 is corrupt at byte \d+: the files are quarantined/.test(line)))
   runUntil(scene.mesh, 'it has both keys', () => scene.mesh.nodes[1]!.node.space.keyCount[0] === 2)
 })
 
@@ -266,7 +269,7 @@ test('a node that has loaded for long does not advise to forget the nodes that i
   assert.ok(scene.diskOf(2).isLoading)
   disk.capacityBytes = 2 ** 40
   runUntilCalm(scene.mesh)
-  assert.doesNotMatch(scene.lines.join('\n'), /this node does not serve/)
+  assert.doesNotMatch(scene.lines.join('\n'), /this node is not serving/)
 })
 
 test('a node that finds no room at its start waits for some', () => {
@@ -327,7 +330,7 @@ test('writes are refused while too many changes wait for the disk', () => {
   const scene = new DiskScene({ size: 1 })
   scene.diskOf(0).limits.backlogBytesMax = 10_000
   const script = "for i = 1, 100 do redis.call('SET', 'k', string.rep('v', 1000 + i)) end"
-  assert.match(scene.call(['EVAL', script, '0'])[0]!, /Too many changes wait for the disk/)
+  assert.match(scene.call(['EVAL', script, '0'])[0]!, /Too many changes are waiting for the disk/)
   assert.match(scene.call('SET k 1')[0]!, /OK/)
 })
 

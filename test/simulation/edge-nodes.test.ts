@@ -336,7 +336,7 @@ test('edge nodes that vanish leave no links, waits or membership changes, and fe
   assert.deepEqual(state(), before)
   const logged = lines.filter((line) => line.startsWith('n0 ') && line.includes('"edge-nodes"'))
   assert.ok(logged.length <= 4)
-  assert.match(logged.at(-1)!, /linked with 1 edge node: \d+ came, \d+ left or fell silent/)
+  assert.match(logged.at(-1)!, /connected to 1 edge node: \d+ connected, \d+ left or timed out/)
 })
 
 test('edge nodes beyond the limit are refused, and data nodes still join', () => {

@@ -74,7 +74,7 @@ test('a cache grows from three nodes to five and shrinks again without an order,
   assert.deepEqual(placementAt(mesh, 3).standbys, ['n3', 'n4'])
   assert.match(
     status(mesh, 0).summary,
-    /n3 and n4 stand by\. The mesh spreads its keys over all nodes in \d+ s/,
+    /n3 and n4 stand by\. The mesh will shard its keys across all nodes in \d+ s/,
   )
   runUntil(mesh, 'the time is nearly over', () => placementAt(mesh, primaryOf(mesh)).spreadsInMs! < 500)
   const requests = ['MSET a 1 b 2 c 3 d 4', 'MGET a b c d', 'INCR n', 'DEL x y z']
@@ -89,7 +89,7 @@ test('a cache grows from three nodes to five and shrinks again without an order,
   assert.deepEqual(new Set(replies), new Set(['["1", "2", "3", "4"]']))
   assert.equal(send(mesh, 4, 'GET n'), String(history.filter(({ words }) => words[0] === 'INCR').length))
   runUntil(mesh, 'all five are owners', () => ownerCountAt(mesh, 0) === 5 && mesh.isCalm)
-  assert.match(lines.join('\n'), /stands? by.*\n(?:.*\n)*.*The keys are spread over all nodes/)
+  assert.match(lines.join('\n'), /stands? by.*\n(?:.*\n)*.*The keys are sharded across all nodes/)
   for (const number of late) {
     mesh.leave(number, 60_000)
     runUntil(mesh, 'the node has left', () => !mesh.isUp(number))
@@ -209,7 +209,7 @@ test('a spread mesh refuses by name, also what has waited or was queued before t
     assert.match(say(mesh, number, 'WATCH b', transactionOf(['SET a 1'])), keys)
     assert.match(
       say(mesh, number, transactionOf(['DBSIZE'])),
-      /^-EXECABORT .*DBSIZE concerns the keys of all nodes/,
+      /^-EXECABORT .*DBSIZE affects the keys of all nodes/,
     )
     assert.match(
       say(mesh, number, script("return redis.call('keys', 'a*')", 'a')),
@@ -232,7 +232,7 @@ test('the way back says how much memory is missing, and works when the keys fit'
   say(mesh, 0, ...Array.from({ length: 330 }, (_, at) => `SET k${at} ${value}`))
   assert.match(
     say(mesh, 0, 'MESH PLACEMENT TOGETHER'),
-    /^-ERR all keys together take \d+ MB, and n\d lacks \d MB/,
+    /^-ERR the whole dataset takes \d+ MB, and n\d lacks \d MB/,
   )
   for (const number of mesh.addresses.keys()) send(mesh, number, 'CONFIG SET maxmemory 20mb')
   switchTo(mesh, 'TOGETHER')

@@ -44,7 +44,10 @@ for (const name of ['readme', 'kubernetes', 'fly', 'render'] as const) {
     mesh.nodes[0]!.hasLocalClients = true
     assert.equal(send(mesh, 0, 'GET k'), 'no reply', 'the request waits')
     assert.equal(stateAt(mesh, 0).isReady, false)
-    assert.match(status(mesh, 0).summary, /^No keys are served: this node has found no mesh, and waits for /)
+    assert.match(
+      status(mesh, 0).summary,
+      /^No keys are served: this node has found no mesh, and is waiting for /,
+    )
     mend()
     runUntilCalm(mesh)
     assert.deepEqual(valuesOf(mesh, 'k'), ['old', 'old', 'old'])
@@ -229,7 +232,7 @@ for (const awayMs of [2000, 30_000]) {
     for (const number of [0, 1, 2]) {
       const { state, summary } = status(mesh, number)
       assert.deepEqual([state, stateAt(mesh, number).isReady], ['down', false])
-      assert.match(summary, /the mesh waits for 10\.0\.0\.[23]:\d+ and 10\.0\.0\.[23]:\d+/)
+      assert.match(summary, /the mesh is waiting for 10\.0\.0\.[23]:\d+ and 10\.0\.0\.[23]:\d+/)
     }
     for (const { id } of status(mesh, 2).awaited)
       mesh.nodes[2]!.mesh.management.forgetEverywhere(id, () => {})
@@ -290,7 +293,7 @@ test('nodes that restart with another replication-factor take that of the mesh, 
   mesh.start(1)
   runUntilCalm(mesh)
   assert.deepEqual(copies(), [3, 3, 3, 3, 3])
-  assert.match(lines.join(), /configured with replication-factor 2, but uses that of the mesh: 3/)
+  assert.match(lines.join(), /configured with replication-factor 2, but uses the mesh's value: 3/)
   const seen = new Set<number>()
   mesh.nodes[4]!.mesh.members.setReplicationFactor(5)
   runUntil(mesh, 'five copies', () => seen.add(copies()[0]!) && copies()[0] === 5 && mesh.isCalm, 20)

@@ -282,7 +282,7 @@ test('a deep repair undoes no write to a key whose primary is outvoted', () => {
   scene.corrupt(primary, 'hash', flipText('in-hash'))
   const clients = [0, 1, 2, 0, 1, 2].map((number) => repeat(mesh, number, 'HINCRBY hash count 1'))
   const [mismatch] = scene.deepRepair(primary).mismatches
-  assert.ok(mismatch!.result === 'primary-replaced' || /written all the time/.test(mismatch!.refusal!))
+  assert.ok(mismatch!.result === 'primary-replaced' || /written continuously/.test(mismatch!.refusal!))
   for (const client of clients) client.isStopped = true
   mesh.world.runFor(500)
   scene.deepRepair(primary)
@@ -322,7 +322,7 @@ test('the keys that are remembered, listed and saved are limited', () => {
   assert.equal(scene.deepRepair(primary).counts['primary-replaced'], 1)
 
   scene.call(`CONFIG SET maxmemory ${primary.node.space.usedBytes() + LONG.length / 2}`)
-  assert.match(scene.deepRepair(primary).mismatches[0]!.refusal!, /no room/)
+  assert.match(scene.deepRepair(primary).mismatches[0]!.refusal!, /not enough memory/)
   assert.deepEqual([scene.differing.length, scene.call('DBSIZE')], [3, [':9']])
 })
 

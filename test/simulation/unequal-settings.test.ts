@@ -9,7 +9,7 @@ import { differingDirectives, loadConfig, meshWideMarks } from '../../src/config
 import { DataMesh } from './data-mesh.ts'
 
 function warningsOf(lines: readonly string[]): string[] {
-  return lines.filter((line) => line.includes('has another value of'))
+  return lines.filter((line) => line.includes('has a different value for'))
 }
 
 test("nodes with different values of tombstones-min-age log each other's names once", () => {
@@ -26,7 +26,7 @@ test("nodes with different values of tombstones-min-age log each other's names o
   mesh.world.runFor(60_000)
   const [ofN0, ofN1, ofN2] = ['n0', 'n1', 'n2'].map((name) => warningsOf(lines.get(name)!))
   assert.equal(ofN0!.length, 1, ofN0!.join('\n'))
-  assert.match(ofN0![0]!, /n1 has another value of tombstones-min-age/)
+  assert.match(ofN0![0]!, /n1 has a different value for tombstones-min-age/)
   assert.equal(ofN1!.length, 2)
   assert.equal(ofN2!.length, 1)
 })

@@ -117,7 +117,7 @@ test('a node that restarts with an old file admits no deleted user, also before 
   mesh.isolate(mesh.addresses[other]!, true)
   mesh.start(other)
   mesh.world.runFor(100)
-  assert.match(at(other).call('AUTH old p'), /LOADING this node has not heard the users/)
+  assert.match(at(other).call('AUTH old p'), /LOADING this node has not received the users/)
   assert.match(at(other).call('GET k'), /LOADING/)
   assert.match(at(other).call('PING'), /PONG/)
   mesh.isolate(mesh.addresses[other]!, false)

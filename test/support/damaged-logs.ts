@@ -5,7 +5,7 @@ import { type DiskImage, withFlippedBit } from './simulated-disk.ts'
 
 export const STEPS = [['SET a 1'], ['MULTI', 'INCR a', 'SET b 2', 'EXEC'], ['DEL b'], ['APPEND a 3']]
 export const AUDIT = 'MGET a b'
-export const REFUSAL = /log\.1 is damaged at byte \d+, and no other node .*: run hypercache check/
+export const REFUSAL = /log\.1 is corrupt at byte \d+, and no other node .*: run hypercache check/
 
 const LOG = 'log.1'
 /** Of the zeros behind the records. */

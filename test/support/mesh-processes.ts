@@ -344,7 +344,7 @@ export async function withMesh(
     for (const { name, server } of mesh.members) {
       assert.doesNotMatch(
         server.output,
-        /unhandled|uncaught|unexpected error|defect/i,
+        /unhandled|uncaught|unexpected error|because of a bug/i,
         `${name}: nothing escaped`,
       )
     }

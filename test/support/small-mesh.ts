@@ -91,7 +91,7 @@ export class SmallMesh {
     const message = `after ${after}: ${this.watcher.describe()}`
     assert.deepEqual([[...this.watcher.killed], this.mesh.running.length], [[], 3], message)
     for (const { server } of this.mesh.members)
-      assert.doesNotMatch(server.output, /unhandled|uncaught|unexpected error|defect/i, message)
+      assert.doesNotMatch(server.output, /unhandled|uncaught|unexpected error|because of a bug/i, message)
   }
 
   /** Kills all nodes, and starts them from their files. */

@@ -178,7 +178,7 @@ test('log lines of a request carry trace and op at every node, and spans carry n
     "redis.call('set', KEYS[1], ARGV[1]) redis.log(redis.LOG_NOTICE, 'hello') return redis.error_reply(ARGV[1])"
   await client.call('EVAL', script, '1', await keyAt(client, 'node-2'), 'PRIVATE value')
   assert.equal((await trace.finishedTree())[0], 'Eval node-1 ERR')
-  assert.deepEqual(logged(trace), ['node-2 eval: message of a script', 'node-1 eval: request failed'])
+  assert.deepEqual(logged(trace), ['node-2 eval: script log message', 'node-1 eval: request failed'])
   const contents = recorded.ended.map(({ attributes, events, name, status }) => [
     name,
     attributes,
@@ -207,7 +207,7 @@ test('with tracing off there are no spans, but log lines still carry the trace o
   await node.closed
   assert.deepEqual(trace.tree(), [])
   assert.equal(logged(trace)[0], 'lone shutdown: SHUTDOWN requested')
-  assert.equal(JSON.parse(lines.findLast((line) => line.includes('goodbye'))!).op, undefined)
+  assert.equal(JSON.parse(lines.findLast((line) => line.includes('shutting down'))!).op, undefined)
 })
 
 test('the context of the client decides on sampling; without a valid one, the directive does', async (context) => {

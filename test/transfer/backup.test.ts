@@ -28,7 +28,7 @@ test(
     const [file, { acknowledgedCount }] = [scratchFile(t), bank]
     const output = await outputOf(launch('export', replica!, file))
     await bank.assertExact(file, acknowledgedCount)
-    assert.match(output, /has the keys of the mesh at one point in time/)
+    assert.match(output, /is a point-in-time snapshot of the mesh/)
   },
 )
 

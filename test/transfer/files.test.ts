@@ -40,7 +40,7 @@ for (const kind of KINDS) {
     await sendAll(source.client, [...oddKeys(kind !== 'redis-7'), ['FUNCTION', 'LOAD', library], ['SAVE']])
     assert.match(
       await outputOf(launch('import', node, source.file)),
-      /Copied 30\d\d keys in .* keys a second.\nCompared/,
+      /Copied 30\d\d keys in .* keys per second.\nCompared/,
     )
     const back = await exportTo(t, node, kind)
     await assertSameKeys(source, back)
@@ -108,9 +108,9 @@ test('a damaged file is refused before the mesh is touched', async (t) => {
   const flipped = Buffer.from(bytes)
   flipped[bytes.indexOf('a binary name')]! ^= 1
   const cases = [
-    [bytes.subarray(0, -20), /ends too early/],
+    [bytes.subarray(0, -20), /unexpected end of data/],
     [flipped, /checksum is wrong/],
-    ['*1\r\n$4\r\nPING\r\n', /no RDB file/],
+    ['*1\r\n$4\r\nPING\r\n', /not an RDB file/],
   ] as const
   for (const [content, pattern] of cases) {
     writeFileSync(file, content)
@@ -120,7 +120,7 @@ test('a damaged file is refused before the mesh is touched', async (t) => {
   assert.match(await outputOf(launch('import', node, `${file}.none`), 1), /cannot read .*ENOENT/)
   assert.match(
     await outputOf(launch('import', node, 'redis://user:secret@host/3'), 2),
-    /^(?!.*secret).*name the source as/,
+    /^(?!.*secret).*specify the source as/,
   )
 })
 
@@ -152,7 +152,7 @@ test('a value that only RESTORE refuses is named, and the keys around it are sto
   writeFileSync(file, writer.take(true))
   assert.match(
     await outputOf(launch('import', node, file, '--skip')),
-    /1 key whose value is damaged.* such as "twice"/,
+    /1 key whose value is corrupt.* such as "twice"/,
   )
   assert.deepEqual([await ours.call('EXISTS', 'before', 'after'), await ours.call('DBSIZE')], [2, 2])
 })

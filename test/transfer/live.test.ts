@@ -98,8 +98,8 @@ for (const kind of KINDS) {
     const command = await follow(t, source)
     await source.client.call('CLIENT', 'KILL', 'TYPE', 'replica')
     await sendAll(source.client, oddKeys(kind !== 'redis-7'))
-    await untilSaid(command, /goes on where it was/)
-    assert.doesNotMatch(await switchAndCompare(t, command, source, kind), /begins again|Compared.*Compared/s)
+    await untilSaid(command, /resumes where it stopped/)
+    assert.doesNotMatch(await switchAndCompare(t, command, source, kind), /restarts|Compared.*Compared/s)
   })
 }
 
@@ -169,7 +169,7 @@ test('the import follows a failover of the source', OPTIONS, async (t) => {
     ['INCR', 'before'],
   ])
   await until(ours, 'GET before', /2/)
-  assert.doesNotMatch(command.stderr, /begins again/)
+  assert.doesNotMatch(command.stderr, /restarts/)
   await switchAndCompare(t, command, next)
 })
 
@@ -181,7 +181,7 @@ test('the import begins again when the source no longer has the writes since a b
     ['DEBUG', 'CHANGE-REPL-ID'],
     ['DEL', 'key:1'],
   ])
-  await untilSaid(command, /begins again.*Press Enter/s)
+  await untilSaid(command, /restarts.*Press Enter/s)
   await switchAndCompare(t, command, source)
 })
 
@@ -208,7 +208,7 @@ test('a source that refuses replicas is read with SCAN', OPTIONS, async (t) => {
   keepWriting(await clientOf(t, source))
   const command = await follow(t, source)
   await sendAll(source.client, [['DEL', 'key:1'], ['PERSIST', 'key:3'], ...oddKeys(false)])
-  assert.match(await switchAndCompare(t, command, source), /refuses a replica .* reads it with SCAN/)
+  assert.match(await switchAndCompare(t, command, source), /refuses replication .* reads it with SCAN/)
 })
 
 test('a source that cannot be paused must not be written to during the switch', OPTIONS, async (t) => {

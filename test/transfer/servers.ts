@@ -192,7 +192,7 @@ export function untilSaid(command: Launched, pattern: RegExp): Promise<void> {
 export async function exportTo(cleanup: Cleanup, mesh: { port: number }, kind: ServerKind): Promise<Real> {
   const file = scratchFile(cleanup)
   const output = await outputOf(launch('export', mesh, file, ...(kind === 'valkey-9' ? ['--valkey'] : [])))
-  assert.match(output, /has the keys of the mesh/)
+  assert.match(output, /is a (?:per-slot )?point-in-time snapshot of the mesh/)
   return startReal(cleanup, kind, [], file)
 }
 

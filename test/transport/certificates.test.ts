@@ -72,9 +72,9 @@ test('a broken new certificate keeps the old one in use, with one warning', () =
   const good = authority.issue()
   const { certificates, files, look, uses, warnings } = stageOf(new CertificateFiles(authority, good))
   const faults: [() => void, RegExp][] = [
-    [() => writeFileSync(files.cert, good.cert.slice(0, 200)), /tls-cert-file: .*damaged/],
-    [() => writeFileSync(files.key, authority.issue().key), /tls-key-file: this key does not belong/],
-    [() => writeFileSync(files.ca, 'nothing'), /tls-ca-cert-file: there is no certificate/],
+    [() => writeFileSync(files.cert, good.cert.slice(0, 200)), /tls-cert-file: .*corrupt/],
+    [() => writeFileSync(files.key, authority.issue().key), /tls-key-file: this key does not match/],
+    [() => writeFileSync(files.ca, 'nothing'), /tls-ca-cert-file: it contains no certificate/],
     [() => rmSync(files.key), /tls-key-file: ENOENT/],
     [() => files.write(authority.issue({ days: -1 })), /has expired/],
     [() => files.write(authority.issue({ fromDays: 1 })), /not valid before/],
@@ -96,7 +96,7 @@ test('CONFIG SET uses new files at once, and changes nothing if they are broken'
   const { config, files, uses } = stageOf()
   const next = authority.issue()
   const other = new CertificateFiles(authority, next)
-  assert.match(config.set('tls-cert-file', other.cert)!, /does not belong to the certificate/)
+  assert.match(config.set('tls-cert-file', other.cert)!, /does not match the certificate/)
   assert.equal(config.text('tls-cert-file'), files.cert)
   assert.match(config.set('tls-ciphers', 'NO-SUCH-CIPHER')!, /tls-ciphers/)
   assert.match(config.set('tls-protocols', 'TLSv1.1')!, /not safe/)

@@ -188,7 +188,7 @@ test('links open between compatible nodes, and refusals are counted, reported an
   const cases: [NodeOptions, NodeOptions, Refusal, RegExp][] = [
     [{ secret: 's' }, { secret: 't' }, 'secret', /tried to join and was refused: its mesh-secret differs/],
     [{}, { secret: 't' }, 'secret', /tried to join and was refused: its mesh-secret differs/],
-    [{ cluster: 'x' }, { cluster: 'y' }, 'cluster', /mesh with another name/],
+    [{ cluster: 'x' }, { cluster: 'y' }, 'cluster', /mesh with a different name/],
   ]
   for (const [a, b, refusal, line] of cases) {
     const { left, right } = meetingOf(a, b)
@@ -211,7 +211,7 @@ test('the log names the protocol version of a refused peer', () => {
   assert.equal(node.pool.context.counters.refusals.version, 1)
   assert.match(
     node.logLines.join('\n'),
-    /speaks version 9 of the protocol between nodes, this node version \d. Upgrade this node/,
+    /speaks version 9 of the peer protocol, this node version \d. Upgrade this node/,
   )
   assert.ok(wire.isClosed())
 })

@@ -221,7 +221,7 @@ test('requests above the limit of open replies fail, and so do replies that the 
   for (const answer of owed) answer()
   world.run(5)
   assert.equal(outcomes.length, 2)
-  assert.ok(outcomes.includes('2 unanswered: the peer does not read its replies'))
+  assert.ok(outcomes.includes('2 unanswered: the peer is not reading its replies'))
   assert.equal(b.pool.context.counters.repliesWithheld, 1)
   assert.ok(a.pool.isUp('b'))
 })

@@ -76,7 +76,7 @@ test('a link with an edge key is closed at each verb that is not for edge nodes,
     assert.deepEqual([data.events, data.faultsSeen], [[`up ${SHOP_ID}`, `down ${SHOP_ID}`], []])
     assert.match(
       data.logLines.join(),
-      new RegExp(`${remote} .*user shop\\) gives no right to send ${row.name}`),
+      new RegExp(`${remote} .*user shop\\) is not permitted to send ${row.name}`),
     )
   }
 })

@@ -127,9 +127,9 @@ test('a node with a wrong key, a wrong certificate or plain text is refused, and
       new RegExp(`uses the key ${OLD.id}; this node accepts ${NEW.id}`),
       /same --mesh-secret/,
     ],
-    [{}, { keys: [NEW] }, /same --mesh-secret.*sent plain text/, /same --mesh-secret/],
-    [{ keys: [NEW] }, {}, /same --mesh-secret.*has begun TLS/, /same --mesh-secret/],
-    [{}, certified, /--tls-cluster yes.*sent plain text/, /--tls-cluster yes/],
+    [{}, { keys: [NEW] }, /same --mesh-secret.*sent plaintext/, /same --mesh-secret/],
+    [{ keys: [NEW] }, {}, /same --mesh-secret.*started TLS/, /same --mesh-secret/],
+    [{}, certified, /--tls-cluster yes.*sent plaintext/, /--tls-cluster yes/],
     [
       { certificate: AUTHORITY.issue({ days: -1 }) },
       certified,
@@ -177,7 +177,7 @@ test('a server with a trusted certificate but without the key hears nothing of a
   await once(server.listen(0, HOST), 'listening')
   const a = await startNode(context, 'telltale', { keys: [OLD] })
   assert.equal(await a.dial(`${HOST}:${(server.address() as net.AddressInfo).port}`), 'unreachable')
-  assert.match(a.lines.join(), /has shown a certificate instead/)
+  assert.match(a.lines.join(), /presented a certificate instead/)
   assert.doesNotMatch(heard, /telltale/)
 })
 

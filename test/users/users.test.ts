@@ -50,7 +50,7 @@ test('ACL LOAD replaces all users, or none if a line is wrong, and ACL SAVE writ
 test('a wrong user keeps a node from starting, and the error quotes no rule', () => {
   const errorOf = (text: string) => stageOf({ 'redis.conf': text }).node.state.users.startError
   assert.equal(errorOf('user a on\nuser b hunter2'), 'user 2 of the configuration: Syntax error')
-  assert.match(errorOf('user a\nuser a')!, /given twice/)
+  assert.match(errorOf('user a\nuser a')!, /defined twice/)
   assert.match(errorOf('user a\naclfile x')!, /one place/)
   assert.match(errorOf('aclfile x')!, /cannot be read/)
 })
@@ -73,7 +73,7 @@ test('rules, users, the ACL log and used signatures have limits', () => {
   )
   assert.match(stage.say('ACL', 'SETUSER', 'u', `~${'x'.repeat(70_000)}`), /at most \d+ bytes/)
   users.catalog.bytesMax = 1
-  assert.match(stage.say('ACL', 'SETUSER', 'u'), /no room for more users/)
+  assert.match(stage.say('ACL', 'SETUSER', 'u'), /reached its user limit/)
   for (const name of ['a', 'b', 'c'.repeat(9000)]) stage.say('AUTH', name, 'p')
   assert.deepEqual(
     users.log.entries.map(({ userName }) => userName.length),

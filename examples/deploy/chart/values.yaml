@@ -13,7 +13,7 @@ imagePullSecrets: []
 
 # A secret with the keys mesh-secret, requirepass, http-token, http-read-token and http-metrics-token.
 # Empty: the chart generates them, with the last one in a separate secret whose name ends in -metrics.
-# Set it if a tool such as Argo CD runs "helm template", which cannot read the secret that it has made before.
+# Set it if a tool such as Argo CD runs "helm template", which cannot read the secret that it generated earlier.
 existingSecret: ""
 
 # Directives (docs/run/configuration.md). A full mesh refuses writes: for a cache, set "maxmemory-policy: allkeys-lru".
@@ -34,20 +34,20 @@ persistence:
 
 # For clients and HTTP. The traffic between nodes is always encrypted.
 tls:
-  # A secret with tls.crt and tls.key for the name SERVICE.NAMESPACE.svc. With it, both ports take only TLS.
+  # A secret with tls.crt and tls.key for the name SERVICE.NAMESPACE.svc. With it, both ports accept only TLS.
   # The ServiceMonitor and authClients also need ca.crt in it.
   existingSecret: ""
-  # Clients must show a certificate of that CA. The jobs show tls.crt, so it must be valid for clients too.
+  # Clients must present a certificate of that CA. The jobs present tls.crt, so it must be valid for clients too.
   authClients: false
 
 backup:
-  # A PersistentVolumeClaim of yours, which outlives the release. With it, a CronJob exports all keys to an RDB file there.
+  # An existing PersistentVolumeClaim, which outlives the release. With it, a CronJob exports all keys to an RDB file there.
   # The file is a point-in-time snapshot, so writers need not stop. A failed job leaves no file and removes no older one.
   existingClaim: ""
   schedule: "0 3 * * *"
-  # The number of files.
+  # The number of backup files to keep.
   keep: 7
-  # The file that the restore job imports, as the log of its backup names it. Empty: the newest.
+  # The file that the restore job imports, as shown in the backup job's log. Empty: the newest.
   restoreFile: ""
 
 # For the jobs that back up, restore and scale down.
@@ -79,7 +79,7 @@ spread:
   zones: ScheduleAnyway
   machines: DoNotSchedule
 
-# A node without a volume has this time, less 20 seconds, to hand over its keys.
+# A node without a volume has this time, minus 20 seconds, to hand over its keys.
 terminationGracePeriodSeconds: 60
 
 podAnnotations: {}

@@ -465,10 +465,10 @@ function isOnlyDatabase(call: Call): boolean {
 // The sub-commands of CLUSTER that assemble a Redis Cluster by hand. In a mesh the ring places slots and gossip agrees on
 // members, so each of them is refused with the reason, after its arity check.
 
-const PLACED = 'the ring of the mesh places slots, by the nodes it knows and their weights'
+const PLACED = 'slots are assigned by the hash ring, based on the known nodes and their weights'
 const AGREED = 'the nodes agree on epochs by gossip'
-const UNWRITTEN = 'the mesh is not kept in a file: a node finds it again by its seeds'
-const MIXED = 'every node is the primary of some slots and a replica of others, as the ring places them'
+const UNWRITTEN = 'membership is not stored in a file: a node rediscovers the mesh through its seeds'
+const MIXED = 'every node is the primary of some slots and a replica of others, as assigned by the hash ring'
 
 function refusal(
   name: string,
@@ -513,7 +513,7 @@ const PER_NODE = 'O(N) where N is the number of nodes'
 
 // biome-ignore format: a row a line, as in a table of contents
 const subcommands: readonly Command[] = [
-  { ...READS, name: 'help', arity: 2, flags: LOADING | STALE, serve: help, since: '5.0.0', syntax: '', summary: 'Explains the sub-commands of CLUSTER' },
+  { ...READS, name: 'help', arity: 2, flags: LOADING | STALE, serve: help, since: '5.0.0', syntax: '', summary: 'Lists the subcommands of CLUSTER' },
   { ...READS, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns whether the mesh serves all slots, and statistics' },
   { ...READS, name: 'nodes', arity: 2, serve: nodes, complexity: PER_NODE, syntax: '', summary: 'Returns every node with its address, state and slots, as lines' },
   { ...READS, name: 'slots', arity: 2, serve: slots, complexity: PER_NODE, syntax: '', summary: 'Returns which nodes own which slots, range by range' },
@@ -556,7 +556,7 @@ export const clusterCommands: readonly Command[] = [
     since: '3.0.0',
     complexity: 'O(1)',
     syntax: '',
-    summary: 'Lets this connection read from the copies of this replica',
+    summary: 'Enables replica reads for this connection',
   },
   {
     name: 'readwrite',
@@ -568,7 +568,7 @@ export const clusterCommands: readonly Command[] = [
     since: '3.0.0',
     complexity: 'O(1)',
     syntax: '',
-    summary: 'Makes reads of this connection go to primaries again',
+    summary: 'Disables replica reads for this connection',
   },
   {
     name: 'asking',

@@ -65,7 +65,8 @@ function master(call: Call): void {
 function masters(call: Call): void {
   const names = call.node.config.words('sentinel-master-names')
   // RedisInsight takes any server that replies with a list for a sentinel.
-  if (names.length === 0) return call.reply.error('ERR no master has a name: set sentinel-master-names')
+  if (names.length === 0)
+    return call.reply.error('ERR no master name is configured: set sentinel-master-names')
   call.reply.array(names.length)
   for (const name of names) writeInstance(call, primaryOf(call), name, 'master')
 }
@@ -95,7 +96,7 @@ const subcommands: readonly Command[] = [
     serve: getMasterAddrByName,
     since: '2.8.4',
     summary:
-      'Returns the address of a node for reads and writes: usually this node; with placement together the primary',
+      'Returns the address of a node for reads and writes: usually this node; in single-primary mode, the primary',
   },
   {
     ...ROW,

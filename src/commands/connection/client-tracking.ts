@@ -203,7 +203,7 @@ export const trackingSubcommands: readonly Command[] = [
     name: 'tracking',
     arity: -3,
     serve: tracking,
-    summary: 'Turns messages on or off that invalidate the keys which this client has cached',
+    summary: 'Enables or disables invalidation messages for client-side caching',
     syntax:
       'ON|OFF [REDIRECT client-id] [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]',
   },
@@ -212,7 +212,7 @@ export const trackingSubcommands: readonly Command[] = [
     name: 'caching',
     arity: 3,
     serve: caching,
-    summary: 'Says whether the keys of the next request are tracked',
+    summary: 'Sets whether the keys of the next request are tracked',
     syntax: 'YES|NO',
   },
   {

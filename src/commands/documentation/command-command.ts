@@ -288,7 +288,7 @@ export const commandCommand: Command = {
       since: '5.0.0',
       complexity: 'O(1)',
       syntax: '',
-      summary: 'Explains the sub-commands of COMMAND',
+      summary: 'Lists the subcommands of COMMAND',
     },
   ],
 }

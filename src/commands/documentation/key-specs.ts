@@ -175,7 +175,7 @@ function readSpec(text: string, notes: string | undefined): KeySpec {
       notes,
     }
   const parts = /^(\d+)(#)?(?:\.\.(-?\d+))?(?:\/(\d+))?$/.exec(place!)
-  if (parts === null) throw new Error(`key spec '${text}' is not understood`)
+  if (parts === null) throw new Error(`invalid key spec '${text}'`)
   const [, index, counted, last, step] = parts
   const kind = counted === undefined ? 'range' : 'counted'
   return { kind, index: Number(index), last: Number(last ?? 0), step: Number(step ?? 1), uses, notes }

@@ -239,12 +239,12 @@ const AREA = `FROMMEMBER member|FROMLONLAT longitude latitude <BYRADIUS radius $
 const COMMON = {
   group: 'geo',
   keys: FIRST_KEY,
-  complexity: 'O(N+log(M)) for N places around the area, and M in the set',
+  complexity: 'O(N+log(M)) for N members around the area, and M in the set',
 } as const
 
 function radiusCommands(name: string, form: Form, centre: string): Command[] {
   const row = { ...COMMON, arity: -OPTIONS_AT[form], syntax: `key ${centre} radius ${UNIT} ${WITH} ${ORDER}` }
-  const around = `the places in a circle around ${form === 'member' ? 'one of them' : 'a point'}`
+  const around = `the members within a radius of ${form === 'member' ? 'a member' : 'a point'}`
   return [
     {
       ...row,
@@ -279,7 +279,7 @@ export const geoSearchCommands: readonly Command[] = [
     flags: READONLY,
     run: (call) => search(call, 'search', false),
     since: '6.2.0',
-    summary: 'Returns the places in a circle or box',
+    summary: 'Returns the members in a circle or box',
     syntax: `key ${AREA} ${ORDER} ${WITH}`,
   },
   {
@@ -292,7 +292,7 @@ export const geoSearchCommands: readonly Command[] = [
     spread: 'to-first',
     run: (call) => search(call, 'search-store', true),
     since: '6.2.0',
-    summary: 'Stores the places in a circle or box',
+    summary: 'Stores the members in a circle or box',
     syntax: `destination source ${AREA} ${ORDER} [STOREDIST]`,
   },
   ...radiusCommands('georadius', 'coordinates', 'longitude latitude'),

@@ -72,8 +72,8 @@ export const geoCommands: readonly Command[] = [
     flags: WRITE | DENYOOM,
     effect: 'self',
     run: geoadd,
-    summary: 'Adds places to a sorted set',
-    complexity: 'O(log(N)) for each place',
+    summary: 'Adds geospatial members to a sorted set',
+    complexity: 'O(log(N)) for each member',
     syntax: 'key [NX|XX] [CH] longitude latitude member [longitude latitude member ...]',
   },
   {
@@ -82,7 +82,7 @@ export const geoCommands: readonly Command[] = [
     arity: -2,
     flags: READONLY,
     run: geopos,
-    summary: 'Returns the longitude and latitude of places',
+    summary: 'Returns the longitude and latitude of members',
     syntax: MEMBERS,
   },
   {
@@ -91,7 +91,7 @@ export const geoCommands: readonly Command[] = [
     arity: -2,
     flags: READONLY,
     run: geohash,
-    summary: 'Returns the geohashes of places',
+    summary: 'Returns the geohashes of members',
     syntax: MEMBERS,
   },
   {
@@ -100,7 +100,7 @@ export const geoCommands: readonly Command[] = [
     arity: -4,
     flags: READONLY,
     run: geodist,
-    summary: 'Returns the distance between two places',
+    summary: 'Returns the distance between two members',
     syntax: 'key member1 member2 [M|KM|FT|MI]',
   },
   ...geoSearchCommands,

@@ -519,7 +519,7 @@ export const hashCommands: readonly Command[] = [
     keys: FIRST_KEY,
     group: 'hash',
     run: hscan,
-    summary: 'Iterates over the fields of a hash in portions',
+    summary: 'Iterates over the fields of a hash incrementally',
     since: '2.8.0',
     complexity: 'O(1) for every call, O(N) for a complete iteration',
     syntax: 'key cursor [MATCH pattern] [COUNT count] [NOVALUES]',

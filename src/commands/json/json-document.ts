@@ -45,7 +45,7 @@ const WORK_OF_VALUE = 64
 /** Some milliseconds. */
 const EXPENSIVE_WORK = 2 ** 22
 const TOO_MUCH_WORK =
-  'ERR the JSON path visits too many values: name fewer, or split the document over several keys'
+  'ERR the JSON path visits too many values: narrow the path, or split the document over several keys'
 
 /** The heap that a `Match` takes in a list, with what a command usually makes of it: a slice, a change, an entry of a map. */
 const MATCH_BYTES = 2 * BUFFER_BYTES

@@ -212,15 +212,8 @@ export const jsonEditCommands: readonly Command[] = [
   jsonRow('arrlen', -2, READONLY, reading('array', countOf), PATH, 'Returns the lengths of arrays'),
   jsonRow('arrpop', -2, WRITE, arrpop, 'key [path [index]]', 'Removes an element from arrays and returns it'),
   jsonRow('arrtrim', 5, WRITE, arrtrim, 'key path start stop', 'Keeps only a range of arrays'),
-  jsonRow('objkeys', -2, READONLY, reading('object', namesOf), PATH, 'Returns the names in objects'),
-  jsonRow(
-    'objlen',
-    -2,
-    READONLY,
-    reading('object', countOf),
-    PATH,
-    'Returns the numbers of members of objects',
-  ),
+  jsonRow('objkeys', -2, READONLY, reading('object', namesOf), PATH, 'Returns the keys of objects'),
+  jsonRow('objlen', -2, READONLY, reading('object', countOf), PATH, 'Returns the number of keys in objects'),
   jsonRow('strappend', -3, GROWS, strappend, 'key [path] value', 'Appends to strings'),
   jsonRow(
     'strlen',
@@ -239,6 +232,6 @@ export const jsonEditCommands: readonly Command[] = [
     'key path value',
     'Multiplies numbers',
   ),
-  jsonRow('toggle', -2, WRITE, toggle, PATH, 'Turns true into false, and false into true'),
+  jsonRow('toggle', -2, WRITE, toggle, PATH, 'Toggles boolean values'),
   jsonRow('clear', -2, WRITE, clear, PATH, 'Empties arrays and objects, and sets numbers to 0'),
 ]

@@ -43,7 +43,7 @@ export class JsonRequest {
   path(i: number): JsonPath {
     const { args } = this.call
     if (i < args.count && args.length(i) > PATH_BYTES_MAX)
-      throw new JsonError(`ERR a JSON path may have ${PATH_BYTES_MAX} bytes`)
+      throw new JsonError(`ERR a JSON path may have at most ${PATH_BYTES_MAX} bytes`)
     if (i < args.count) this.work.allocate(args.length(i) * PARSED_BYTES_PER_PATH_BYTE)
     return parsePath(i < args.count ? args.text(i) : '.')
   }

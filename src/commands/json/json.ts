@@ -85,7 +85,7 @@ function mset(request: JsonRequest): Result {
     )
     if (text === undefined)
       throw new JsonError(
-        `ERR the path '${path.text.slice(0, 256)}' has no place in its document: nothing was set`,
+        `ERR the path '${path.text.slice(0, 256)}' cannot be created in its document: nothing was set`,
       )
     made.set(args.text(at), { at, text, isRepeated: earlier !== undefined })
   }
@@ -240,7 +240,7 @@ function memory(request: JsonRequest): Result {
   return request.each(document, path, [], (_, { end, start }) => end - start)
 }
 
-const MEMORY = jsonRow('memory', -3, READONLY, memory, PATH, 'Returns the bytes that values take')
+const MEMORY = jsonRow('memory', -3, READONLY, memory, PATH, 'Returns the size of values in bytes')
 const { since, complexity, group } = MEMORY
 
 export const jsonCommands: readonly Command[] = [
@@ -286,7 +286,7 @@ export const jsonCommands: readonly Command[] = [
     keys: KEYS_BUT_LAST,
   },
   jsonRow('del', -2, WRITE, del, PATH, 'Removes values, or the key'),
-  jsonRow('forget', -2, WRITE, del, PATH, 'Another name for JSON.DEL'),
+  jsonRow('forget', -2, WRITE, del, PATH, 'Alias for JSON.DEL'),
   jsonRow('type', -2, READONLY, type, PATH, 'Returns the types of values'),
   jsonRow('resp', -2, READONLY, resp, PATH, 'Returns values as nested replies'),
   {
@@ -297,7 +297,7 @@ export const jsonCommands: readonly Command[] = [
     since,
     complexity,
     syntax: '',
-    summary: 'Looks into JSON documents',
+    summary: 'Inspects JSON documents',
     subcommands: [
       { ...MEMORY, name: 'memory', keys: SECOND_KEY },
       {
@@ -310,7 +310,10 @@ export const jsonCommands: readonly Command[] = [
         syntax: '',
         summary: 'Lists the subcommands',
         serve: ({ reply }) =>
-          writeHelp(reply, 'JSON.DEBUG', ['MEMORY <key> [<path>]', '    Return the bytes that values take.']),
+          writeHelp(reply, 'JSON.DEBUG', [
+            'MEMORY <key> [<path>]',
+            '    Return the size of values in bytes.',
+          ]),
       },
     ],
   },

@@ -78,7 +78,7 @@ function swapEach(call: Call, first: number, second: number): void {
   const input = new ByteReader(values.bytes, 0, values.length)
   for (const { database, key } of moved) {
     const ref = readEntry(space, database, key, 0, key.length, input)
-    if (ref === 0) assertionFailed('An entry that this node has written can be read.')
+    if (ref === 0) assertionFailed('An entry encoded by this node must be decodable.')
     space.changed(ref)
     effects.put(ref)
   }

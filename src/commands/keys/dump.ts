@@ -38,8 +38,8 @@ import { STRING_TOO_LONG } from '../strings/string-limit.ts'
 
 const BAD_DATA = 'ERR Bad data format'
 const NO_REPLICATION =
-  'ERR a mesh does not take part in the replication of Redis: use hypercache import redis://HOST:PORT to follow a server, and hypercache export FILE or redis-cli --rdb FILE to leave'
-const NO_CONNECTIONS = 'ERR this command needs a connection of its own, over RESP'
+  'ERR a mesh does not support Redis replication: use hypercache import redis://HOST:PORT to follow a server, and hypercache export FILE or redis-cli --rdb FILE to export the data'
+const NO_CONNECTIONS = 'ERR this command needs a dedicated connection, over RESP'
 const FIRST_OPTION_OF_MIGRATE = 6
 /** Dumps up to this size are copied into the reply. For larger ones, the reply takes over the buffer to halve peak memory. */
 const COPIED_BYTES_MAX = 2 ** 20
@@ -281,7 +281,7 @@ export const dumpCommands: readonly Command[] = [
     flags: ADMIN | NOSCRIPT | STALE | NO_ASYNC_LOADING,
     serve: ({ reply }) => reply.error(NO_REPLICATION),
     since: '5.0.0',
-    summary: 'Refused: names the command that follows a Redis server',
+    summary: 'Not supported: the error points to hypercache import',
     syntax: 'host port',
   },
 ]

@@ -141,7 +141,7 @@ export const objectCommand: Command = {
       serve: help,
       since: '6.2.0',
       complexity: 'O(1)',
-      summary: 'Explains the sub-commands of OBJECT',
+      summary: 'Lists the subcommands of OBJECT',
       syntax: '',
     },
   ],

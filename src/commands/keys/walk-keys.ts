@@ -190,7 +190,7 @@ export const walkKeysCommands: readonly Command[] = [
     run: scan,
     since: '2.8.0',
     categories: ['keyspace'],
-    summary: 'Iterates over the keys of the database in portions',
+    summary: 'Iterates over the keys of the database incrementally',
     complexity: 'O(1) for every call, O(N) for a complete iteration over N keys',
     syntax: 'cursor [MATCH pattern] [COUNT count] [TYPE type] [WITHTYPE]',
   },

@@ -10,9 +10,9 @@ import type { Call } from '../call.ts'
 import { misusedSubcommand } from '../help-lines.ts'
 import { closedText, isDebugOpen } from '../server/debug-gate.ts'
 
-const ALONE = 'ERR this node is a single node: it has no links to disturb'
+const ALONE = 'ERR this node is standalone: it has no links to inject faults into'
 export const NOT_A_SHARE = 'ERR percent must be a number from 0 to 100'
-const NOT_A_DELAY = 'ERR delays must be milliseconds from 0 to 600000, the least first'
+const NOT_A_DELAY = 'ERR delays must be milliseconds from 0 to 600000, minimum first'
 const DELAY_MS_MAX = 600_000
 
 /** `words`: the arguments before the peer names: MESH CHAOS, the name of the part and its own arguments. */
@@ -46,7 +46,7 @@ export const CHAOS_HELP: readonly string[] = [
   'CHAOS DELAY <least-ms> <most-ms> [<node> ...]',
   '    Delay everything sent to these nodes, or to all.',
   'CHAOS DROP <percent> [<node> ...]',
-  '    Lose that share of the packets to these nodes, or to all. Datagrams vanish, and links stall.',
+  '    Drop that percentage of the packets to these nodes, or to all. Datagrams are lost, and links stall.',
   'CHAOS PAUSE',
   '    Stop all traffic with other nodes, until CLEAR.',
   'CHAOS STATUS',

@@ -114,5 +114,5 @@ export const slotsCommand: Command = {
   arity: -2,
   serve: slots,
   syntax: '[state]',
-  summary: 'Returns the state of the slots at this node',
+  summary: 'Returns the state of the slots on this node',
 }

@@ -7,7 +7,7 @@ import type { Call } from '../call.ts'
 import type { Executor } from '../execute.ts'
 
 export const ROLLED_BACK =
-  "ERR Script killed: it ran longer than 'busy-timeout', or wrote more than can be replicated at once. Nothing was written. Correct the script, or split its work."
+  "ERR Script killed: it ran longer than 'busy-timeout', or wrote more than can be replicated at once. Nothing was written. Fix the script, or split its work."
 export const ROLLED_BACK_OVER_BUDGET =
   'ERR the script needs more memory than request-memory-limit allows. Nothing was written. Split its work.'
 /** With a shorter `busy-timeout` the peers wait about this long anyway. */
@@ -24,10 +24,13 @@ export function rollBack(executor: Executor, session: Session, script: Script): 
   const { log } = executor.call.node
   undoWrites(executor.call.node, executor.call.versionBeforeRequest)
   if (session.transaction !== null) session.transaction.isRolledBack = true
-  log.warning('a script wrote and did not end: it is rolled back, and the mesh refuses it for five minutes', {
-    ...requestFields(session),
-    script: script.name,
-  })
+  log.warning(
+    'a script wrote data and did not finish: it was rolled back, and the mesh refuses it for five minutes',
+    {
+      ...requestFields(session),
+      script: script.name,
+    },
+  )
 }
 
 /**
@@ -43,7 +46,7 @@ export function rollBackIfOverBudget(
   if (node.scripting.peers?.rollback.areOwnersUpToDate(versionBeforeRequest) !== true) return false
   undoWrites(node, versionBeforeRequest)
   node.log.warning(
-    'a transaction or script exceeded request-memory-limit, and is rolled back',
+    'a transaction or script exceeded request-memory-limit and was rolled back',
     requestFields(session),
   )
   return true

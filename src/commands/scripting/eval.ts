@@ -63,7 +63,7 @@ function pair(name: string, by: ScriptName, first: string, since: string, summar
       name: `${name}_ro`,
       flags: flags | READONLY,
       since: '7.0.0',
-      summary: `${summary}, and refuses its writes`,
+      summary: `${summary} in read-only mode`,
     },
   ]
 }

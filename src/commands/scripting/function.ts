@@ -154,7 +154,7 @@ const HELP = [
   'STATS',
   '    Describe the running function, on whichever node it runs, and count the libraries.',
   'KILL',
-  '    End the running function, on whichever node it runs, if it has not written.',
+  '    Kill the running function, on whichever node it runs, if it has not written.',
   'FLUSH [ASYNC|SYNC]',
   '    Remove all libraries from all nodes.',
   'DUMP',
@@ -182,8 +182,8 @@ const SUBCOMMANDS: readonly Command[] = [
   { ...COMMON, name: 'dump', arity: 2, serve: dump, travels: true, complexity: PER_FUNCTION, summary: 'Returns all libraries as a payload that Redis can read too' },
   { ...COMMON, name: 'list', arity: -2, serve: list, travels: true, complexity: PER_FUNCTION, syntax: '[LIBRARYNAME library-name-pattern] [WITHCODE]', summary: 'Lists the libraries and their functions' },
   { ...COMMON, name: 'stats', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: stats, summary: 'Describes the running function and counts the libraries' },
-  { ...COMMON, name: 'kill', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: (call) => kill(call, 'FUNCTION'), summary: 'Ends the running function if it has not written' },
-  { ...COMMON, name: 'help', arity: 2, flags: LOADING | STALE, serve: (call) => writeHelp(call.reply, 'FUNCTION', HELP), summary: 'Lists the sub-commands' },
+  { ...COMMON, name: 'kill', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: (call) => kill(call, 'FUNCTION'), summary: 'Kills the running function if it has not written' },
+  { ...COMMON, name: 'help', arity: 2, flags: LOADING | STALE, serve: (call) => writeHelp(call.reply, 'FUNCTION', HELP), summary: 'Lists the subcommands' },
 ]
 
 export const functionCommands: readonly Command[] = [

@@ -132,7 +132,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     if (isTimedOut && this.tryKill(TIMED_OUT)) return
     if (pause.stage === 'waiting' && (isTimedOut || ms >= scripting.busyAfterMs)) {
       log.warning(
-        `slow script: clients get -BUSY until it ends; ${kind} KILL ends it if it has not written`,
+        `slow script: clients get -BUSY until it finishes; ${kind} KILL stops it if it has not written`,
         { ...this.#fields, ms },
       )
       this.#isReported = true
@@ -160,7 +160,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     this.#isRollingBack = rollback.areKeysHeld || rollback.areOwnersUpToDate(after)
     if (this.#isRollingBack) return this.#kill(ROLLED_BACK)
     this.#node.log.warning(
-      'a script has written and does not end, and too few other owners are known to hold its keys for a rollback: bring them back, or end this node with SHUTDOWN NOSAVE',
+      'a script has written data and is still running, and too few other owners are known to hold its keys for a rollback: bring them back, or stop this node with SHUTDOWN NOSAVE',
       { ...this.#fields, ms },
     )
   }
@@ -169,7 +169,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     const { log, pause, router, scripting } = this.#node
     const session = this.#session
     if (this.#isReported)
-      log.notice('the slow script has ended', { ...this.#fields, ms: Math.floor(this.elapsedMs) })
+      log.notice('the slow script has finished', { ...this.#fields, ms: Math.floor(this.elapsedMs) })
     if (this.#isRollingBack) rollBack(this.#executor, session, this.script)
     // EXEC rolls back its transaction as a whole.
     const isOverBudget =

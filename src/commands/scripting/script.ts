@@ -27,11 +27,11 @@ function flush(call: Call): void {
 
 const HELP = [
   'EXISTS <sha1> [<sha1> ...]',
-  '    Tell for each SHA-1 whether the script is in the cache.',
+  '    Return for each SHA-1 whether the script is in the cache.',
   'FLUSH [ASYNC|SYNC]',
   '    Remove all scripts from the caches of all nodes.',
   'KILL',
-  '    End the running script, on whichever node it runs, if it has not written.',
+  '    Kill the running script, on whichever node it runs, if it has not written.',
   'LOAD <script>',
   '    Put a script into the caches of all nodes without running it.',
 ]
@@ -47,10 +47,10 @@ const COMMON = {
 // biome-ignore format: one row a line
 const SUBCOMMANDS: readonly Command[] = [
   { ...COMMON, name: 'load', arity: 3, flags: NOSCRIPT | STALE, serve: load, travels: true, complexity: 'O(N) for a script of N bytes', syntax: 'script', summary: 'Puts a script into the caches of all nodes' },
-  { ...COMMON, name: 'exists', arity: -3, serve: exists, travels: true, complexity: 'O(N) for N scripts', syntax: 'sha1 [sha1 ...]', summary: 'Tells which scripts are in the cache' },
+  { ...COMMON, name: 'exists', arity: -3, serve: exists, travels: true, complexity: 'O(N) for N scripts', syntax: 'sha1 [sha1 ...]', summary: 'Returns which scripts are in the cache' },
   { ...COMMON, name: 'flush', arity: -2, serve: flush, travels: true, complexity: 'O(N) for N cached scripts', syntax: '[ASYNC|SYNC]', summary: 'Removes all scripts from the caches of all nodes' },
-  { ...COMMON, name: 'kill', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: (call) => kill(call, 'SCRIPT'), summary: 'Ends the running script if it has not written' },
-  { ...COMMON, name: 'help', arity: 2, flags: LOADING | STALE, since: '5.0.0', serve: (call) => writeHelp(call.reply, 'SCRIPT', HELP), summary: 'Lists the sub-commands' },
+  { ...COMMON, name: 'kill', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: (call) => kill(call, 'SCRIPT'), summary: 'Kills the running script if it has not written' },
+  { ...COMMON, name: 'help', arity: 2, flags: LOADING | STALE, since: '5.0.0', serve: (call) => writeHelp(call.reply, 'SCRIPT', HELP), summary: 'Lists the subcommands' },
 ]
 
 export const scriptCommands: readonly Command[] = [

@@ -124,7 +124,7 @@ export const configCommand: Command = {
       serve: set,
       complexity: 'O(N) for N directives',
       syntax: 'parameter value [parameter value ...]',
-      summary: 'Changes directives, all or none; most of them on all nodes',
+      summary: 'Changes directives atomically; most apply to all nodes',
     },
     {
       ...COMMON,
@@ -133,7 +133,7 @@ export const configCommand: Command = {
       serve: resetStatistics,
       complexity: 'O(1)',
       syntax: '',
-      summary: 'Sets the counters of INFO to zero',
+      summary: 'Resets the INFO counters',
     },
     {
       ...COMMON,
@@ -143,7 +143,7 @@ export const configCommand: Command = {
       since: '2.8.0',
       complexity: 'O(1)',
       syntax: '',
-      summary: 'Writes the present values into the configuration file',
+      summary: 'Writes the current values into the configuration file',
     },
     {
       name: 'help',
@@ -154,7 +154,7 @@ export const configCommand: Command = {
       since: '5.0.0',
       complexity: 'O(1)',
       syntax: '',
-      summary: 'Explains the sub-commands of CONFIG',
+      summary: 'Lists the subcommands of CONFIG',
     },
   ],
 }

@@ -39,7 +39,7 @@ const SLEEP_MS_MAX = 3_600_000
 
 const LOSE_HELP: readonly string[] = [
   'LOSE <percent>',
-  '    Delete that share of the keys of this node without tombstones, as if it had',
+  '    Delete that percentage of the keys of this node without tombstones, as if it had',
   '    missed them.',
 ]
 

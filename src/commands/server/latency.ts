@@ -169,17 +169,17 @@ const ADVICE: readonly (readonly [event: string, advice: string])[] = [
     'Split commands that process a whole large value (DEL, LRANGE 0 -1, SORT, KEYS) into steps, or use UNLINK and SCAN.',
   ],
   ['expire-del', 'A large value has expired, and its removal took long. Split it over several keys.'],
-  ['expire-cycle', 'Many keys expire at the same time. Add some random seconds to their times to live.'],
+  ['expire-cycle', 'Many keys expire at the same time. Add random jitter to their TTLs.'],
 ]
 
 /** The text of LATENCY DOCTOR: the figures of each event, then advice for the events that occurred. */
 export function latencyReport(monitor: LatencyMonitor, nowSeconds: number): string {
   if (monitor.eventCount === 0) return monitor.thresholdMs === 0 ? OFF : QUIET
   const events = [...monitor.events()]
-  const lines = ['These events made clients wait:', '']
+  const lines = ['Latency spikes were recorded for these events:', '']
   for (const [i, event] of events.entries()) lines.push(`${i + 1}. ${inFigures(event, nowSeconds)}`)
   const advice = ADVICE.filter(([name]) => monitor.event(name) !== undefined)
-  if (advice.length > 0) lines.push('', 'What can be done:', '')
+  if (advice.length > 0) lines.push('', 'Recommendations:', '')
   for (const [, text] of advice) lines.push(`- ${text}`)
   return `${lines.join('\n')}\n`
 }
@@ -251,7 +251,7 @@ export const latencyCommand: Command = {
       serve: doctor,
       complexity: 'O(1)',
       syntax: '',
-      summary: 'Reports on what was slow and what can be done',
+      summary: 'Returns a latency analysis with recommendations',
     },
     {
       ...COMMON,
@@ -261,7 +261,7 @@ export const latencyCommand: Command = {
       since: '7.0.0',
       complexity: 'O(N) for N commands',
       syntax: '[command [command ...]]',
-      summary: 'Returns histograms of the time of commands',
+      summary: 'Returns latency histograms per command',
     },
     {
       name: 'help',
@@ -272,7 +272,7 @@ export const latencyCommand: Command = {
       since: '2.8.13',
       complexity: 'O(1)',
       syntax: '',
-      summary: 'Explains the sub-commands of LATENCY',
+      summary: 'Lists the subcommands of LATENCY',
     },
   ],
 }

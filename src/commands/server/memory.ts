@@ -125,7 +125,7 @@ function writeDatabase(call: Call, database: number, figures: MemoryFigures): vo
 function doctor(call: Call): void {
   const figures = memoryFigures(call.node)
   const lines: string[] = []
-  if (figures.usedBytes < SMALL_BYTES) lines.push('There is too little data to say anything about memory.')
+  if (figures.usedBytes < SMALL_BYTES) lines.push('There is too little data to analyze memory usage.')
   else {
     if (figures.peakBytes / figures.usedBytes > PEAK_RATIO_MAX) {
       lines.push(
@@ -139,10 +139,10 @@ function doctor(call: Call): void {
     }
     if (figures.clientBytes > figures.usedBytes * CLIENT_SHARE_MAX) {
       lines.push(
-        'Clients that read slowly hold much memory: see CLIENT LIST, and client-output-buffer-limit.',
+        'Clients that read slowly are using a lot of memory: see CLIENT LIST, and client-output-buffer-limit.',
       )
     }
-    if (lines.length === 0) lines.push('Memory is as it should be.')
+    if (lines.length === 0) lines.push('No memory problems were found.')
   }
   call.reply.verbatim('txt', `${lines.join('\n')}\n`)
 }
@@ -214,14 +214,14 @@ export const memoryCommand: Command = {
       keys: { first: 2, last: 2, step: 1 },
       run: usage,
       syntax: 'key [SAMPLES count]',
-      summary: 'Returns the memory that a key and its value take',
+      summary: 'Returns the memory usage of a key and its value',
     },
     {
       ...COMMON,
       name: 'help',
       flags: LOADING | STALE,
       serve: help,
-      summary: 'Explains the sub-commands of MEMORY',
+      summary: 'Lists the subcommands of MEMORY',
     },
   ],
 }

@@ -18,9 +18,9 @@ import {
 } from '../command.ts'
 
 const NO_DISK =
-  'ERR this node has no disk: start it with --dir PATH --appendonly yes, or use hypercache export'
+  'ERR persistence is disabled on this node: start it with --dir PATH --appendonly yes, or use hypercache export'
 const IS_SAVING = 'ERR Background save already in progress'
-const NO_ROOM = '-ERR there is no room on the disk for a snapshot: free some, or remove keys\r\n'
+const NO_ROOM = '-ERR not enough disk space for a snapshot: free up space, or remove keys\r\n'
 
 function withDisk(serve: (call: Call, disk: NodeDisk) => void): (call: Call) => void {
   return (call) => (call.node.disk === null ? call.reply.error(NO_DISK) : serve(call, call.node.disk))
@@ -149,8 +149,8 @@ export const persistenceCommands: readonly Command[] = [
     arity: 1,
     flags: SAVING.flags | NO_MULTI,
     serve: withDisk(save),
-    complexity: 'O(N) for N keys; other clients do not wait',
-    summary: 'Takes a snapshot at this node, and replies when it is on the disk',
+    complexity: 'O(N) for N keys; other clients are not blocked',
+    summary: 'Takes a snapshot on this node, and replies when it is on the disk',
   },
   {
     ...SAVING,
@@ -159,7 +159,7 @@ export const persistenceCommands: readonly Command[] = [
     serve: withDisk(saveInBackground),
     complexity: 'O(1)',
     syntax: '[SCHEDULE]',
-    summary: 'Begins a snapshot at this node',
+    summary: 'Starts a background snapshot on this node',
   },
   {
     ...SAVING,
@@ -167,7 +167,7 @@ export const persistenceCommands: readonly Command[] = [
     arity: 1,
     serve: withDisk(rewrite),
     complexity: 'O(1)',
-    summary: 'Begins a snapshot at this node, which shortens its log',
+    summary: 'Starts a background snapshot on this node, which truncates its log',
   },
   {
     ...SAVING,
@@ -189,7 +189,7 @@ export const persistenceCommands: readonly Command[] = [
     travels: true,
     since: '7.2.0',
     complexity: 'O(1)',
-    summary: 'Waits until the primary and so many replicas have synced the earlier writes',
+    summary: 'Waits until the primary and the given number of replicas have synced the earlier writes',
     syntax: 'numlocal numreplicas timeout',
   },
 ]

@@ -101,7 +101,7 @@ export const serverCommands: readonly Command[] = [
     travels: true,
     since: '3.0.0',
     complexity: 'O(1)',
-    summary: 'Waits until so many replicas have the earlier writes, and returns their number',
+    summary: 'Waits until the given number of replicas have the earlier writes, and returns their number',
     syntax: 'numreplicas timeout',
   },
   {
@@ -133,7 +133,7 @@ export const serverCommands: readonly Command[] = [
         serve: moduleHelp,
         since: '5.0.0',
         complexity: 'O(1)',
-        summary: 'Explains the sub-commands of MODULE',
+        summary: 'Lists the subcommands of MODULE',
         syntax: '',
       },
     ],

@@ -146,7 +146,7 @@ export const slowlogCommand: Command = {
       since: '6.2.0',
       complexity: 'O(1)',
       syntax: '',
-      summary: 'Explains the sub-commands of SLOWLOG',
+      summary: 'Lists the subcommands of SLOWLOG',
     },
   ],
 }

@@ -377,7 +377,7 @@ export const setCommands: readonly Command[] = [
     keys: FIRST_KEY,
     group: 'set',
     run: sscan,
-    summary: 'Iterates over the members of a set in portions',
+    summary: 'Iterates over the members of a set incrementally',
     since: '2.8.0',
     complexity: 'O(1) for every call, O(N) for a complete iteration',
     syntax: 'key cursor [MATCH pattern] [COUNT count]',

@@ -369,7 +369,7 @@ const sortedSetScanCommands: readonly Command[] = [
     keys: FIRST_KEY,
     group: 'sorted-set',
     run: zscan,
-    summary: 'Iterates over the members and scores in portions',
+    summary: 'Iterates over the members and scores incrementally',
     since: '2.8.0',
     complexity: 'O(1) for every call, O(N) for a complete iteration',
     syntax: 'key cursor [MATCH pattern] [COUNT count]',

@@ -210,7 +210,7 @@ export const streamClaimCommands: readonly Command[] = [
     group: 'stream',
     effect: 'declared',
     run: xclaim,
-    summary: 'Gives pending entries to another consumer',
+    summary: 'Transfers pending entries to another consumer',
     since: '5.0.0',
     complexity: 'O(log N) for each id',
     syntax:
@@ -224,7 +224,7 @@ export const streamClaimCommands: readonly Command[] = [
     group: 'stream',
     effect: 'declared',
     run: xautoclaim,
-    summary: 'Finds idle pending entries and gives them to another consumer',
+    summary: 'Finds idle pending entries and transfers them to another consumer',
     since: '6.2.0',
     complexity: 'O(M log N) for a count of M',
     syntax: 'key group consumer min-idle-time start [COUNT count] [JUSTID]',

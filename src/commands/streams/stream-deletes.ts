@@ -131,7 +131,7 @@ export const streamDeleteCommands: readonly Command[] = [
     arity: -5,
     run: (call) => deleteByPolicy(call, false),
     since: '8.2.0',
-    summary: 'Removes entries from a stream, with regard to its groups',
+    summary: 'Removes entries from a stream, with control over consumer group references',
     syntax: `key ${IDS}`,
   },
   {

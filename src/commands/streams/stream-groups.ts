@@ -152,7 +152,7 @@ export const streamGroupCommands: readonly Command[] = [
     group: 'stream',
     summary: 'Manages the consumer groups of a stream',
     since: '5.0.0',
-    complexity: 'Depends on the sub-command',
+    complexity: 'Depends on the subcommand',
     syntax: '',
     subcommands: [
       {
@@ -226,7 +226,7 @@ export const streamGroupCommands: readonly Command[] = [
         flags: LOADING | STALE,
         group: 'stream',
         serve: (call) => writeHelp(call.reply, 'XGROUP', HELP),
-        summary: 'Lists the sub-commands of XGROUP',
+        summary: 'Lists the subcommands of XGROUP',
         since: '5.0.0',
         complexity: 'O(1)',
         syntax: '',

@@ -165,7 +165,7 @@ export const streamInfoCommands: readonly Command[] = [
     group: 'stream',
     summary: 'Describes a stream, its groups and their consumers',
     since: '5.0.0',
-    complexity: 'Depends on the sub-command',
+    complexity: 'Depends on the subcommand',
     syntax: '',
     subcommands: [
       {
@@ -210,7 +210,7 @@ export const streamInfoCommands: readonly Command[] = [
         flags: LOADING | STALE,
         group: 'stream',
         serve: (call) => writeHelp(call.reply, 'XINFO', HELP),
-        summary: 'Lists the sub-commands of XINFO',
+        summary: 'Lists the subcommands of XINFO',
         since: '5.0.0',
         complexity: 'O(1)',
         syntax: '',

@@ -104,7 +104,7 @@ export const stringRangeCommands: readonly Command[] = [
     run: append,
     summary: 'Adds bytes to the end of a string, which is created if needed',
     since: '2.0.0',
-    complexity: 'O(1) when appending little: room is made in proportion to the string.',
+    complexity: 'Amortized O(1) for small appends: capacity grows in proportion to the string.',
     syntax: 'key value',
   },
   {
@@ -151,7 +151,7 @@ export const stringRangeCommands: readonly Command[] = [
     group: 'string',
     effect: 'self',
     run: setrange,
-    summary: 'Overwrites part of a string from an offset on',
+    summary: 'Overwrites part of a string starting at an offset',
     since: '2.2.0',
     complexity: 'O(M) where M is the length of the value, plus the gap that is filled with zeros.',
     syntax: 'key offset value',

@@ -565,7 +565,7 @@ const wholeValueCommands: readonly Command[] = [
     group: 'string',
     effect: 'declared',
     run: delex,
-    summary: 'Removes a key if it holds this string, or another one',
+    summary: 'Removes a key if its value equals, or differs from, the given string',
     since: '8.4.0',
     complexity: 'O(1)',
     syntax: 'key [IFEQ value|IFNE value]',

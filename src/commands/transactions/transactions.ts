@@ -23,7 +23,7 @@ import { rollBackIfOverBudget } from '../scripting/endless-script.ts'
 
 const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.'
 const ROLLED_BACK =
-  'EXECABORT Transaction discarded because one of its scripts wrote and did not end. Nothing was written. Correct the script.'
+  'EXECABORT Transaction discarded because one of its scripts wrote data and did not finish. Nothing was written. Fix the script.'
 const OVER_BUDGET =
   'EXECABORT Transaction discarded because it needs more memory than request-memory-limit allows. Nothing was written. Split it.'
 

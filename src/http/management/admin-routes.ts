@@ -36,13 +36,13 @@ import { type DescribedRoute, operation } from './operation.ts'
 
 const TARGET = object(
   { node: text('Name or id.') },
-  { force: flag('Go on although keys may be lost.'), timeoutSeconds: HANDOVER_TIMEOUT },
+  { force: flag('Proceed even if keys may be lost.'), timeoutSeconds: HANDOVER_TIMEOUT },
 )
 type Done = (outcome: ValueOf<typeof DEPARTURE> | Problem) => void
 
 const NO_MESH = problem(409, 'NO_MESH', 'this node was started with --mesh no')
 export const HAS_LEFT = problem(409, 'NO_MESH', 'this node has left its mesh: restart it with --seeds')
-const ONE_AT_A_TIME = problem(409, 'BUSY', 'another command to leave is under way: wait for it')
+const ONE_AT_A_TIME = problem(409, 'BUSY', 'another leave request is in progress: wait for it')
 
 const join = operation('POST', '/cluster/join', 'admin', {
   summary: 'Contacts another node, as CLUSTER MEET does: a mesh that has no data joins the other one',
@@ -59,7 +59,7 @@ const join = operation('POST', '/cluster/join', 'admin', {
 })
 
 const drain = operation('POST', '/cluster/drain', 'admin', {
-  summary: 'A node sends its clients elsewhere, hands over its keys and stops, as on SIGTERM',
+  summary: 'Drains a node: it redirects its clients, hands over its keys and stops, as on SIGTERM',
   input: TARGET,
   output: DEPARTURE,
   run: (context, target, done, head) =>
@@ -78,7 +78,7 @@ const leave = operation('POST', '/cluster/leave', 'admin', {
 
 const forget = operation('POST', '/cluster/forget', 'admin', {
   summary: 'The whole mesh stops waiting for a node that will not return',
-  input: object({ node: text('Name or id.') }, { dryRun: flag('Only say what may be lost.') }),
+  input: object({ node: text('Name or id.') }, { dryRun: flag('Only report what may be lost.') }),
   output: MESSAGE,
   run: ({ management, mesh, overviews }, { dryRun = false, node: word }, done) => {
     if (mesh === undefined) return done(NO_MESH)
@@ -89,37 +89,33 @@ const forget = operation('POST', '/cluster/forget', 'admin', {
       if (id === undefined) return done(unknownNode(word))
       const isEmpty = awaited.find(isNamed)?.isEmpty === true
       if (!isEmpty && listed !== undefined && listed.state !== 'unreachable' && listed.state !== 'lost')
-        return done(problem(409, 'UNSAFE', `${name} answers: stop it with hypercache drain`))
+        return done(problem(409, 'UNSAFE', `${name} is still responding: stop it with hypercache drain`))
       const isOnlyHolder =
         mesh.rollCall.isCalling && awaited.length === 1 && mesh.members.replicationFactor > 1
       const loss = isOnlyHolder
-        ? `If all nodes stopped at the same time and their disks are sound, nothing will be lost. If ${name} ran longer than the others, the writes of that time may be.`
-        : `Writes that only ${name} and other absent or emptied nodes had confirmed will be lost. Such keys may have an older value, or be back after their removal.`
+        ? `If all nodes stopped at the same time and their disks are intact, nothing will be lost. If ${name} ran longer than the others, the writes from that period may be lost.`
+        : `Writes that only ${name} and other absent or wiped nodes had acknowledged will be lost. Such keys may have an older value, or reappear after deletion.`
       const split = isEmpty
         ? ''
-        : ` Make sure that ${name} is switched off. If it is only cut off, both sides of the split may accept writes, and those of one side are lost when they meet again.`
-      const risk = awaited.some(isNamed) ? loss + split : `No key waits for ${name}, so nothing will be lost.`
+        : ` Make sure that ${name} is powered off. If it is only cut off, both sides of the partition may accept writes, and those of one side are lost when they reconnect.`
+      const risk = awaited.some(isNamed)
+        ? loss + split
+        : `No key depends on ${name}, so nothing will be lost.`
       if (dryRun) done({ message: risk })
-      else management.forgetEverywhere(id, () => done({ message: `The mesh goes on without ${name}.` }))
+      else management.forgetEverywhere(id, () => done({ message: `The mesh continues without ${name}.` }))
     })
   },
 })
 
 const dissolve = operation('POST', '/cluster/dissolve', 'admin', {
-  summary: 'Of two meshes that have met, one drops all its keys and joins the other',
-  input: object({ mesh: text('The id of the mesh whose keys are dropped, as the overview names it.') }),
+  summary: 'Resolves a conflict between two meshes: one drops all its keys and joins the other',
+  input: object({ mesh: text('The id of the mesh whose keys are dropped, as shown in the overview.') }),
   output: MESSAGE,
   run: ({ management, mesh, node, overviews }, { mesh: meshId }, done) => {
     if (mesh === undefined) return done(NO_MESH)
     overviews.next((overview) => {
       if (overview.otherMesh === null || ![overview.meshId, overview.otherMesh.meshId].includes(meshId))
-        return done(
-          problem(
-            404,
-            'UNKNOWN_MESH',
-            'no two meshes of which one has this id have met: see hypercache status',
-          ),
-        )
+        return done(problem(404, 'UNKNOWN_MESH', 'no conflicting mesh has this id: see hypercache status'))
       management.requestAll(node.state.mesh.nodes(), 'dissolve', { meshId }, () =>
         done({ message: `The nodes of mesh ${meshId} drop their keys, and join the other mesh.` }),
       )
@@ -137,19 +133,24 @@ const replicationFactor = operation('POST', '/cluster/replication-factor', 'admi
       const risk = riskOfFactor(overview, factor)
       if (risk !== undefined) done(problem(409, 'UNSAFE', risk))
       else if (mesh.members.setReplicationFactor(factor))
-        done({ message: `The replication factor becomes ${factor}.` })
+        done({ message: `The replication factor is changing to ${factor}.` })
       else
-        done(problem(409, 'UNSUPPORTED', 'this node is no member of the mesh: ask a node that stores data'))
+        done(
+          problem(
+            409,
+            'UNSUPPORTED',
+            'this node is not a member of the mesh: send the request to a data node',
+          ),
+        )
     })
   },
 })
 
 const placement = operation('POST', '/cluster/placement', 'admin', {
-  summary:
-    'Switches between one primary for all keys and keys that are spread over all nodes, while the mesh runs',
+  summary: 'Switches between single-primary mode and sharded mode without downtime',
   input: object(
     { mode: oneOf(PLACEMENT_MODES) },
-    { force: flag('Spread although clients have sent requests that need one primary.') },
+    { force: flag('Switch to sharded mode even if clients have sent requests that need a single primary.') },
   ),
   output: MESSAGE,
   run: ({ mesh }, { force = false, mode }, done) => {
@@ -157,7 +158,7 @@ const placement = operation('POST', '/cluster/placement', 'admin', {
     mesh.placing.request(mode, force, (refusal) =>
       done(
         refusal === undefined
-          ? { message: `The placement becomes ${mode}.` }
+          ? { message: `The placement is changing to ${mode}.` }
           : problem(409, 'UNSAFE', refusal),
       ),
     )
@@ -203,7 +204,7 @@ function startDeparture(
     )
   if (verb === 'leave' && target.isSelf && target.virtualNodes === 0)
     return done(
-      problem(409, 'UNSUPPORTED', `${name} is an edge node, and no member: POST /cluster/drain stops it`),
+      problem(409, 'UNSUPPORTED', `${name} is an edge node, not a member: POST /cluster/drain stops it`),
     )
   const risk = force || state === 'draining' || state === 'left' ? undefined : riskOfLeaving(overview, target)
   if (risk !== undefined) return done(problem(409, 'UNSAFE', risk))
@@ -259,8 +260,8 @@ export const ADMIN_ROUTES: readonly DescribedRoute[] = [
   dissolve,
   replicationFactor,
   placement,
-  commandToAll('rebalance', 'Resumes, pauses or throttles the moving of slots, on all nodes'),
-  commandToAll('repair', 'All nodes compare their keys with the other owners now, and repair what differs'),
+  commandToAll('rebalance', 'Resumes, pauses or throttles rebalancing on all nodes'),
+  commandToAll('repair', 'All nodes compare their keys with the other owners now, and repair differences'),
   commandToAll(
     'scrub',
     'All primaries compare their values with the replicas now, and replace outvoted copies',

@@ -27,7 +27,7 @@ import { HAS_LEFT } from './admin-routes.ts'
 import { type DescribedRoute, operation } from './operation.ts'
 
 const overview = operation('GET', '/cluster/overview', 'read', {
-  summary: 'The state and the figures of all nodes, and the last events',
+  summary: 'The state and stats of all nodes, and the last events',
   output: OVERVIEW,
   run: ({ overviews }, _input, done) => overviews.next(done),
 })
@@ -66,7 +66,7 @@ const top = operation('GET', '/cluster/top', 'write', {
 })
 
 const members = operation('GET', '/cluster/members', 'read', {
-  summary: 'The nodes of the mesh, as this node knows them',
+  summary: 'The nodes of the mesh, as seen by this node',
   output: MEMBERS,
   run: ({ node: { state } }, _input, done) =>
     done({
@@ -95,7 +95,7 @@ const ring = operation('GET', '/cluster/ring', 'read', {
 })
 
 const heartbeat = operation('GET', '/cluster/heartbeat', 'read', {
-  summary: 'The failure detector of this node: its counters, and when it last heard each peer',
+  summary: 'The failure detector of this node: its counters, and when each peer was last seen',
   output: object({
     heartbeats: object({ sent: count(), received: count(), missed: count() }),
     members: object({ suspected: count(), dead: count(), removed: count() }),
@@ -159,7 +159,7 @@ const doctor = operation('GET', '/cluster/doctor', 'admin', {
 /** It names keys, as `top` does. */
 const scrub = operation('GET', '/cluster/scrub', 'write', {
   keysCommand: 'scan',
-  summary: 'The progress and the result of the latest deep repair at each node',
+  summary: 'The progress and the result of the latest deep repair on each node',
   output: confirmationsOf(SCRUB_STATUS),
   needsData: true,
   run: ({ management, node }, _input, done) => {

@@ -34,8 +34,8 @@ const KEY_BYTES_MAX = 1024
 const KEY_QUERY = object(
   {},
   {
-    cursor: between(0, SLOT_COUNT * HASHES - 1, 'nextCursor of the page before. Default: 0.'),
-    limit: between(1, 1000, 'About how many keys a page may have. Default: 100.'),
+    cursor: between(0, SLOT_COUNT * HASHES - 1, 'nextCursor of the previous page. Default: 0.'),
+    limit: between(1, 1000, 'Approximate page size in keys. Default: 100.'),
     prefix: text('Only keys that begin with these bytes.'),
     slot: between(0, SLOT_COUNT - 1, 'Only keys of this slot.'),
   },
@@ -110,13 +110,13 @@ function listedKey(space: Keyspace, ref: number, slot: number): ValueOf<typeof L
 }
 
 const metrics = operation('GET', '/dist/metrics', 'read', {
-  summary: 'The figures of MESH INFO',
+  summary: 'The MESH INFO stats',
   output: { type: 'object', additionalProperties: { anyOf: [number(), text()] } } as Schema<Json>,
   run: ({ node }, _input, done) => done(Object.fromEntries(node.state.mesh.figures())),
 })
 
 const hints = operation('GET', '/dist/hints', 'read', {
-  summary: 'How many writes this node remembers for each absent owner',
+  summary: 'The number of hints on this node for each unreachable owner',
   output: object({
     nodes: listOf(
       object({ ...NODE_NAME, count: count(), bytes: count(), oldestMs: count('Age of the oldest hint.') }),
@@ -129,15 +129,15 @@ const hints = operation('GET', '/dist/hints', 'read', {
 })
 
 const tombstones = operation('GET', '/dist/tombstones', 'read', {
-  summary: 'How many removed keys this node remembers',
+  summary: 'The number of tombstones on this node',
   output: object({
     count: count(),
     bytes: count(),
     minAgeSeconds: count('tombstones-min-age'),
-    added: count('Since the start, like the next three.'),
+    added: count('Since startup, as are the next three fields.'),
     superseded: count('The key was written again.'),
     collected: count('Purged after all owners had seen them.'),
-    dropped: count('Purged early, for lack of room.'),
+    dropped: count('Purged early because the limit was reached.'),
   }),
   run: ({ mesh, node }, _input, done) =>
     done({

@@ -49,7 +49,7 @@ function documentOf(routes: readonly Address[]): Json {
     const path = route.path.replace(/:(\w+)$/, '{$1}')
     paths[path] = { ...paths[path], [route.method.toLowerCase()]: operationOf(described) }
   }
-  const refusal = object({ error: text('For people.') }, { code: text('For programs.') })
+  const refusal = object({ error: text('Human-readable.') }, { code: text('Machine-readable.') })
   return {
     openapi: '3.1.0',
     info: {
@@ -129,7 +129,7 @@ type Descriptions = Readonly<Record<string, Description>>
  */
 export function descriptions(): Descriptions {
   return {
-    'GET /healthz': { summary: 'Whether the process runs', output: object({ status: oneOf(['ok']) }) },
+    'GET /healthz': { summary: 'Whether the process is running', output: object({ status: oneOf(['ok']) }) },
     'GET /readyz': {
       summary: 'Whether a load balancer may send clients to this node',
       statuses: [200, 503],
@@ -185,7 +185,7 @@ function itemDescriptions(): Descriptions {
   const common = { key_encoding: encoding, database: DATABASE, consistency: oneOf(LEVELS) }
   const stamp = { version: count(), term: count() }
   const copy = { ...stamp, replicate: flag('false: this node alone applies the given version and term.') }
-  const expiry = { expires_at: count('Milliseconds since 1970.') }
+  const expiry = { expires_at: count('Milliseconds since the Unix epoch.') }
   const bytes = { description: 'Bytes, with the type bin.' }
   const item = object({ key, key_encoding: encoding, value, value_encoding: encoding, ...stamp }, expiry)
   return {
@@ -201,7 +201,7 @@ function itemDescriptions(): Descriptions {
     },
     'GET /internal/get': {
       summary: 'Reads a string with its version; needs http-items',
-      input: object({ key }, { ...common, local: flag('The copy of this node is enough.') }),
+      input: object({ key }, { ...common, local: flag("Allow a read from this node's local copy.") }),
       output: object({ found: flag() }, { item }),
       packedOutput: object(
         { found: flag() },

@@ -22,7 +22,11 @@ const FIELD_LINES = /(?:[\w!#$%&'*+.^`|~-]+:[\t -~\x80-\xff]*\r\n)*$/y
 export const MALFORMED = badRequest('malformed HTTP request: this port speaks HTTP/1.1')
 const UNKNOWN_CODING = problem(501, 'NOT_IMPLEMENTED', 'the only supported Transfer-Encoding is chunked')
 /** A few compressed kilobytes can hold gigabytes. */
-const COMPRESSED = problem(415, 'UNSUPPORTED_MEDIA_TYPE', 'send the body as it is, without Content-Encoding')
+const COMPRESSED = problem(
+  415,
+  'UNSUPPORTED_MEDIA_TYPE',
+  'send the body uncompressed, without Content-Encoding',
+)
 
 /** `text`: all lines of the head with their line ends, without the empty line. */
 export function readHead(text: string, origin: Origin): RequestHead | Problem {

@@ -125,7 +125,7 @@ export function needOf({ flags, fullName, group }: CommandRow): Need {
 /** The error reply, or undefined if the command may run. */
 export function refusesCommand(name: string, need: Need, requester: Requester): string | undefined {
   if (need === 'unavailable')
-    return `ERR '${name}' is not available over REST: it needs a connection of its own`
+    return `ERR '${name}' is not available over REST: it needs a dedicated connection`
   if (need === 'stream') return `ERR '${name}' is an event stream over REST: use the path /${name}`
   return allows(requester.access, need) ? undefined : `NOPERM '${name}' needs ${whatGives(need, requester)}`
 }

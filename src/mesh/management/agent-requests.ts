@@ -11,7 +11,7 @@ import { SCRUB_RUN_ID, SCRUB_STATUS } from './scrub-reports.ts'
 export const DATABASE = between(0, DATABASE_COUNT - 1, 'As in SELECT. Default: 0.')
 const NOTHING = object({})
 export const HANDOVER_SECONDS = 600
-export const HANDOVER_TIMEOUT = between(1, 86_400, `The time for the handover. Default: ${HANDOVER_SECONDS}.`)
+export const HANDOVER_TIMEOUT = between(1, 86_400, `The handover timeout. Default: ${HANDOVER_SECONDS}.`)
 const DEPARTURE = object({ from: text(), timeoutSeconds: HANDOVER_TIMEOUT })
 const SLOT_SCOPE = object({}, { slot: between(0, SLOT_COUNT - 1, 'Default: all slots.') })
 const HANDOVER = object({ timeoutSeconds: number() })
@@ -60,18 +60,18 @@ export const AGENT_REQUESTS = {
   probe: { kind: 'figures', input: object({ ids: listOf(text()) }), output: object({ wallMs: number() }) },
   facts: {
     kind: 'figures',
-    input: object({ withinMs: number('The age of the checkup.') }),
+    input: object({ withinMs: number('The age of the diagnostic check.') }),
     output: object({
       version: text(),
       probedBy: listOf(text(), 'Nodes whose UDP probes have arrived in that time.'),
-      linkedTo: listOf(text(), 'The same for frames.'),
+      linkedTo: listOf(text(), 'Nodes whose frames have arrived in that time.'),
       silentSeeds: listOf(text(), 'Empty once the node is a member.'),
-      replicationFactor: count('The directive.'),
-      placement: text('The directive.'),
-      unsaved: listOf(text(), 'Directives that CONFIG SET has changed, and that a restart would not give.'),
+      replicationFactor: count('The configured value.'),
+      placement: text('The configured value.'),
+      unsaved: listOf(text(), 'Directives that CONFIG SET has changed, and that a restart would revert.'),
       overridden: listOf(
         text(),
-        'Configured directives for which the disk keeps another value of CONFIG SET.',
+        'Configured directives that are overridden by a persisted CONFIG SET value.',
       ),
       returnedAfterForget: listOf(text(), 'Names of nodes that were running when they were forgotten here.'),
       weaknesses: listOf(object({ text: text(), advice: text() })),
@@ -86,7 +86,7 @@ export const AGENT_REQUESTS = {
         text(),
         'The ids of the keys from mesh-secret. The node uses the first, and accepts all.',
       ),
-      otherSecrets: count('Connections and packets refused since the start.'),
+      otherSecrets: count('Connections and packets refused since startup.'),
       otherVersions: count(),
       otherMeshes: count(),
       turnedAway: count(),

@@ -25,7 +25,7 @@ const UPGRADE = 'Finish the upgrade: run the same version on all nodes.'
 const KEEP_VALUE = 'Put the value into the configuration of each node, or send CONFIG REWRITE to each.'
 const KEEP_PASSWORD =
   'Without a mesh-secret, also set mesh-password to the former password, as CONFIG REWRITE does.'
-const ALONE = 'Not checked: no other node has answered.'
+const ALONE = 'Not checked: no other node has responded.'
 
 const CHECKS: readonly Check[] = [
   { check: 'keys', troubles: absentNodes, fine: (_nodes, { summary }) => summary },
@@ -34,7 +34,11 @@ const CHECKS: readonly Check[] = [
     troubles: placements,
     fine: (_nodes, { placement }) => placementText(placement).text,
   },
-  { check: 'memory', troubles: () => [], fine: () => 'No node is full, and the limits fit the shares.' },
+  {
+    check: 'memory',
+    troubles: () => [],
+    fine: () => "No node is full, and the limits match each node's share of the keys.",
+  },
   { check: 'disk', troubles: damagedDisks, fine: disks },
   {
     check: 'ports',
@@ -67,7 +71,7 @@ const CHECKS: readonly Check[] = [
     check: 'secrets',
     troubles: secrets,
     fine: (nodes) =>
-      `No secret is short or used twice, and no node is open to strangers.${nodes[0]!.facts.keyIds.map((id) => ` All use the key ${id}.`).join('')}`,
+      `No secret is short or used twice, and no node is open to unauthenticated access.${nodes[0]!.facts.keyIds.map((id) => ` All use the key ${id}.`).join('')}`,
   },
   { check: 'certificates', troubles: certificates, fine: firstExpiry },
 ]
@@ -100,8 +104,8 @@ function* absentNodes({ examined }: Checkup, { nodes, state: verdict }: Overview
     else if (state !== 'serving' && virtualNodes > 0 && verdict !== 'down')
       yield [
         'warning',
-        `${name} does not serve: ${state}.`,
-        'Stop no other node until it serves, or has left.',
+        `${name} is not serving: ${state}.`,
+        'Do not stop another node until it is serving or has left.',
       ]
   }
 }
@@ -111,14 +115,16 @@ function* damagedDisks(_checkup: Checkup, { nodes }: Overview): Iterable<Trouble
     if (figures?.disk?.hasDamaged)
       yield [
         'warning',
-        `${name} has found damaged files, and keeps them aside.`,
-        'Check or replace its disk. Then remove the files damaged.* from its folder.',
+        `${name} has found corrupt files and quarantined them.`,
+        'Check or replace its disk. Then remove the files damaged.* from its directory.',
       ]
 }
 
 function disks(_nodes: readonly Examined[], { nodes }: Overview): string {
   const count = nodes.filter(({ figures }) => figures?.disk).length
-  return count === 0 ? '' : `The disks of ${counted(count, 'node')} have room, and no damage was found.`
+  return count === 0
+    ? ''
+    : `The disks of ${counted(count, 'node')} have free space, and no corruption was found.`
 }
 
 function* placements(
@@ -130,8 +136,8 @@ function* placements(
   if (placement.mode === 'auto' && placement.phase === 'spread' && dataNodes.length <= replicationFactor)
     yield [
       'warning',
-      `The mesh is spread, although it has no more nodes than copies. ${text}`,
-      'After planned departures it returns to together by itself, in spread-after seconds. After a failure, replace the node, or run hypercache placement together.',
+      `The mesh is sharded, although it has no more nodes than copies. ${text}`,
+      'After planned departures it returns to single-primary mode automatically, in spread-after seconds. After a failure, replace the node, or run hypercache placement together.',
     ]
   // A restart of all nodes would forget the requests that hold the mesh together.
   if (placement.mode === 'auto' && placement.standbys.length > 0 && placement.requests.length > 0)
@@ -141,7 +147,7 @@ function* placements(
     yield [
       'warning',
       `${otherPlacement(name, facts.placement, placement.mode)}.`,
-      'Change its configuration, which counts if the mesh is founded again. To change the mesh, run hypercache placement.',
+      'Change its configuration, which applies if the mesh is bootstrapped again. To change the mesh, run hypercache placement.',
     ]
   }
 }
@@ -150,8 +156,8 @@ function* ports({ examined, silent }: Checkup): Iterable<Trouble> {
   for (const node of silent)
     yield [
       levelFor(node),
-      `${node.name} does not answer on its bus port.`,
-      `Check that it runs, and open TCP port ${node.busPort} of ${node.host} to all nodes.`,
+      `${node.name} does not respond on its bus port.`,
+      `Check that it is running, and open TCP port ${node.busPort} of ${node.host} to all nodes.`,
     ]
   for (const [node, peers] of missing(examined, 'linkedTo'))
     yield [
@@ -165,12 +171,12 @@ function* ports({ examined, silent }: Checkup): Iterable<Trouble> {
       yield [
         'problem',
         `${name} has not joined: the handshake with ${seeds} fails.`,
-        'Give all nodes the same --mesh-secret, --mesh-name and version. The log of the node names the reason.',
+        "Give all nodes the same --mesh-secret, --mesh-name and version. The node's log shows the reason.",
       ]
     else
       yield [
         'problem',
-        `${name} has not joined: no answer from ${seeds}.`,
+        `${name} has not joined: no response from ${seeds}.`,
         'A seed is the bus port of a running node: its client port + 10000. Open it for TCP and UDP.',
       ]
   }
@@ -215,7 +221,7 @@ function* versions({ examined, unsupported }: Checkup): Iterable<Trouble> {
   })
   if (unsupported.length > 0) parts.push(`one that cannot be examined on ${namesOf(unsupported)}`)
   if (parts.length > 1) yield ['warning', `The versions differ: ${parts.join('; ')}.`, UPGRADE]
-  yield* refusals(examined, 'otherVersions', 'of another protocol version', UPGRADE)
+  yield* refusals(examined, 'otherVersions', 'with a different protocol version', UPGRADE)
 }
 
 function* settings({ examined }: Checkup, { replicationFactor }: Overview): Iterable<Trouble> {
@@ -224,14 +230,14 @@ function* settings({ examined }: Checkup, { replicationFactor }: Overview): Iter
     yield [
       'warning',
       `${otherFactor(name, facts.replicationFactor, replicationFactor)}.`,
-      'Change its configuration, which counts if the mesh is founded again. To change the mesh, run hypercache replication-factor.',
+      'Change its configuration, which applies if the mesh is bootstrapped again. To change the mesh, run hypercache replication-factor.',
     ]
   }
   for (const directive of new Set(examined.flatMap(({ facts }) => facts.unsaved))) {
     const nodes = examined.filter(({ facts }) => facts.unsaved.includes(directive))
     yield [
       'warning',
-      `A restart of all nodes would undo the change of ${directive}: the configuration of ${namesOf(nodes)} has another value.`,
+      `A restart of all nodes would undo the change of ${directive}: the configuration of ${namesOf(nodes)} has a different value.`,
       directive === 'requirepass' ? `${KEEP_VALUE} ${KEEP_PASSWORD}` : KEEP_VALUE,
     ]
   }
@@ -239,14 +245,14 @@ function* settings({ examined }: Checkup, { replicationFactor }: Overview): Iter
     const nodes = examined.filter(({ facts }) => facts.overridden.includes(directive))
     yield [
       'warning',
-      `CONFIG SET overrides the ${directive} in the configuration of ${namesOf(nodes)}, also after a restart.`,
+      `CONFIG SET overrides the ${directive} in the configuration of ${namesOf(nodes)}, even after a restart.`,
       `${KEEP_VALUE} To return to the configured value, set that with CONFIG SET.`,
     ]
   }
   yield* refusals(
     examined,
     'otherMeshes',
-    'of another mesh',
+    'from another mesh',
     'Give all nodes the same --mesh-name and --key-groups.',
   )
 }
@@ -284,8 +290,8 @@ function* secrets({ examined }: Checkup): Iterable<Trouble> {
   yield* refusals(
     examined,
     'otherSecrets',
-    'with another mesh-secret, or without one',
-    'If a node does not join, give it the same --mesh-secret and --mesh-name, or a valid certificate. The log names its address.',
+    'with a different mesh-secret, or without one',
+    'If a node does not join, give it the same --mesh-secret and --mesh-name, or a valid certificate. The log shows its address.',
   )
 }
 
@@ -313,7 +319,7 @@ function* refusals(
 ): Iterable<Trouble> {
   const refusing = nodes.filter(({ facts }) => facts[counter] > 0)
   if (refusing.length > 0)
-    yield ['warning', `Since the start, ${namesOf(refusing)} refused messages ${what}.`, advice]
+    yield ['warning', `Since startup, ${namesOf(refusing)} refused messages ${what}.`, advice]
 }
 
 /** Each node with the peers that its list lacks. Two nodes without data need no contact. */

@@ -62,7 +62,7 @@ function namesBehind(owners: Owners, expected: KeyCopy | undefined): string[] {
 
 function diagnose(owners: Owners, expected: KeyCopy | undefined): Pick<KeyOwners, 'isAgreed' | 'summary'> {
   const newest = newestCopy(owners)
-  if (newest === undefined) return { isAgreed: false, summary: 'No owner has answered.' }
+  if (newest === undefined) return { isAgreed: false, summary: 'No owner has responded.' }
   const exists = newest.state === 'present'
   const behind = namesBehind(owners, expected)
   const silent = owners.filter(({ copy }) => copy === null).map(({ name }) => name)
@@ -70,7 +70,7 @@ function diagnose(owners: Owners, expected: KeyCopy | undefined): Pick<KeyOwners
   const sentences = [exists ? 'The key exists.' : 'The key does not exist.']
   if (isAgreed) sentences.push('All owners agree.')
   if (behind.length > 0) sentences.push(`The last write has not reached ${listed(behind)}.`)
-  if (silent.length > 0) sentences.push(`No answer from ${listed(silent)}.`)
+  if (silent.length > 0) sentences.push(`No response from ${listed(silent)}.`)
   return { isAgreed, summary: sentences.join(' ') }
 }
 

@@ -146,7 +146,7 @@ export function riskOfFactor(
   for (const { figures, name, state: own } of owners) {
     if (own !== 'serving' || figures === null) return `${name} is not serving (${own}): wait until it is`
     if (growth > 1 && figures.maxBytes > 0 && figures.usedBytes * growth > figures.maxBytes)
-      return `${name} has no room for more copies: raise maxmemory, or add nodes`
+      return `${name} has no capacity for more copies: raise maxmemory, or add nodes`
   }
   return undefined
 }

@@ -22,14 +22,14 @@ export const NODE_FIGURES = object({
   uptimeSeconds: count(),
   keys: count('Keys stored on the node, replicas included.'),
   keysServed: count('Keys of which the node is the primary.'),
-  usedBytes: count('Memory that counts for maxmemory.'),
+  usedBytes: count('Memory that counts toward maxmemory.'),
   maxBytes: count('maxmemory; 0: no limit.'),
   residentBytes: count('Memory of the whole process.'),
   clients: count(),
   opsPerSecond: count('Commands that ran on the node.'),
   latency: orNull(
     object({ p50Ms: number(), p99Ms: number(), overSeconds: count() }),
-    'How long clients of the node waited for GET, SET and DEL in the last overSeconds; null: there were none.',
+    'Client latency of GET, SET and DEL in the last overSeconds; null: there were none.',
   ),
   slotsImporting: count('Slots that the node has yet to fetch.'),
   slotsMigrating: count('Slots that the node has yet to hand over.'),
@@ -37,42 +37,42 @@ export const NODE_FIGURES = object({
   hints: count('Writes that absent nodes have missed.'),
   disk: orNull(
     object({
-      usedBytes: count('Of the snapshot and the log.'),
+      usedBytes: count('Total size of the snapshot and the log.'),
       freeBytes: count(),
       loadedPercent: count('100 when the node has loaded its files.'),
-      isFull: flag('Writes that need room are refused.'),
+      isFull: flag('Writes that need space are refused.'),
       isSlow: flag('A sync has been running for more than a second.'),
-      hasDamaged: flag('Damaged files are kept aside.'),
+      hasDamaged: flag('Corrupt files are quarantined.'),
     }),
     'null: the node has none.',
   ),
   repair: object({
-    pending: count('Comparisons with other owners that run or wait.'),
-    slotsLeft: count('Of the running comparison.'),
+    pending: count('Comparisons with other owners that are running or queued.'),
+    slotsLeft: count('Progress of the running comparison.'),
     failed: count('Comparisons since the start of the node.'),
     keysRepaired: count('Since the start of the node.'),
   }),
 })
 
 export const NODE_NAME = { id: text(), name: text() }
-export const HEALTH = oneOf(['online', 'suspect', 'failed', 'loading'], 'As the asked node sees it.')
+export const HEALTH = oneOf(['online', 'suspect', 'failed', 'loading'], 'As seen by the queried node.')
 
 const OTHER_MESH = orNull(
   object({ meshId: text(), addresses: listOf(text(), 'Bus addresses of its nodes.') }),
-  'A mesh of the same name that was founded separately, and has data too.',
+  'A mesh of the same name that was bootstrapped separately, and has data too.',
 )
 
 const AWAITED = object(NODE_NAME, { isEmpty: flag('It is back, but without its data.') })
 
 /** What only the node itself knows, for the verdict. */
 export const NODE_CONDITION = object({
-  fingerprint: text('Of its placement.'),
+  fingerprint: text("Refers to the node's current placement."),
   isRecovering: flag(),
   isStalled: flag('It is the primary of slots that it does not serve.'),
   awaited: listOf(AWAITED),
   isFull: flag(),
   isImporting: flag('hypercache import has suspended expiry and eviction.'),
-  missingBytes: count('By about so much its maxmemory is too small for its share of the keys.'),
+  missingBytes: count('Approximate amount by which its maxmemory falls short of its share of the keys.'),
   differingKeys: count('Keys of this primary whose copies the scrub found different, and has not repaired.'),
   clockSkewMs: number('Its wall clock minus the median of the data nodes.'),
   hasSeeds: flag(),
@@ -103,14 +103,14 @@ const TROUBLE = object({ ...FINDING_FIELDS, state: oneOf(['degraded', 'down']) }
 
 const MEMBER = {
   ...NODE_NAME,
-  host: text('Empty: the host that was asked.'),
+  host: text('Empty: the host that was queried.'),
   port: count(),
   busPort: count(),
   httpPort: count(),
   tlsPort: count('0: the node has no such port.'),
   httpsPort: count(),
-  isSelf: flag('The node that was asked.'),
-  status: text('As all members have agreed: joining, weakly-up, up, leaving, exiting or down.'),
+  isSelf: flag('The node that was queried.'),
+  status: text('The agreed membership status: joining, weakly-up, up, leaving, exiting or down.'),
   health: HEALTH,
   roles: listOf(text()),
   virtualNodes: count('0: the node stores no data.'),
@@ -130,30 +130,30 @@ const NODE_OVERVIEW = object({
 })
 
 const PLACEMENT = object({
-  mode: oneOf(PLACEMENT_MODES, 'The directive of the founder, or the last order.'),
-  phase: oneOf(PHASES, 'spreading and gathering: a switch is under way.'),
+  mode: oneOf(PLACEMENT_MODES, 'The value configured at bootstrap, or the last one set by an operator.'),
+  phase: oneOf(PHASES, 'spreading and gathering: a switch is in progress.'),
   primary: orNull(text(), 'The primary of all keys.'),
   standbys: listOf(text(), 'Data nodes without keys.'),
-  spreadsInMs: orNull(count(), 'null: the mesh will not spread by itself, as things are.'),
-  requests: listOf(text(), 'Examples of requests that need one primary.'),
-  lastRequestAtMs: count('When there was the last one, to the hour; 0: not lately.'),
+  spreadsInMs: orNull(count(), 'null: no automatic switch to sharded mode is scheduled.'),
+  requests: listOf(text(), 'Examples of requests that need a single primary.'),
+  lastRequestAtMs: count('Time of the last such request, to the hour; 0: none recently.'),
 })
 
 export const OVERVIEW = object({
   name: text('mesh-name'),
-  meshId: text('Each founding makes a new one.'),
+  meshId: text('Generated each time a mesh is bootstrapped.'),
   otherMesh: OTHER_MESH,
   atMs: number(),
   state: oneOf(['ok', 'degraded', 'down'], 'ok: any one node may fail. down: some keys are not served.'),
-  summary: text('The state in sentences.'),
-  troubles: listOf(TROUBLE, 'Why the state is not ok, beside the states of the nodes.'),
+  summary: text('A human-readable summary of the state.'),
+  troubles: listOf(TROUBLE, 'Why the state is not ok, apart from the node states.'),
   awaited: listOf(AWAITED, 'Absent nodes without which some keys are not served.'),
   replicationFactor: count(),
   placement: PLACEMENT,
-  keys: count('Of the nodes that have reported; each key counts once.'),
+  keys: count('Totals over the nodes that have reported; each key counts once.'),
   opsPerSecond: count(),
   nodes: listOf(NODE_OVERVIEW, 'By name.'),
-  events: listOf(object({ atMs: number(), text: text() }), 'As the asked node saw them, newest first.'),
+  events: listOf(object({ atMs: number(), text: text() }), 'As seen by the queried node, newest first.'),
 })
 
 export const KEY_COPY = object({
@@ -169,14 +169,14 @@ export const KEY_OWNERS = object({
   key: text(),
   keyEncoding: oneOf(['utf8', 'base64']),
   slot: count(),
-  explanation: text('What the asked node does with requests for the key.'),
-  isAgreed: flag('All owners have answered, and none is behind.'),
-  summary: text('Whether the owners agree, as a sentence.'),
+  explanation: text('What the queried node does with requests for the key.'),
+  isAgreed: flag('All owners have responded, and none is behind.'),
+  summary: text('Whether the owners agree, in human-readable form.'),
   owners: listOf(
     object({
       ...NODE_NAME,
       role: oneOf(['primary', 'replica']),
-      copy: orNull(KEY_COPY, 'null: the owner has not answered in time.'),
+      copy: orNull(KEY_COPY, 'null: the owner has not responded in time.'),
     }),
     'In order of rank.',
   ),
@@ -185,8 +185,8 @@ export const KEY_OWNERS = object({
 export const HISTORY = object({
   points: listOf(
     object({
-      atMs: count('The start of ten seconds. The last point is not complete yet.'),
-      operations: count('In that time, like the next four.'),
+      atMs: count('The start of a ten-second interval. The last point is not complete yet.'),
+      operations: count('Within that interval, as are the next four fields.'),
       hits: count(),
       misses: count(),
       evictions: count(),
@@ -194,7 +194,7 @@ export const HISTORY = object({
       keys: count(),
       clients: count(),
       usedBytes: count(),
-      p99Ms: number('At the slowest node; 0: no client has waited.'),
+      p99Ms: number('On the slowest node; 0: no requests.'),
     }),
     'The oldest first.',
   ),
@@ -202,7 +202,7 @@ export const HISTORY = object({
 
 const NAMED_KEY = {
   database: count(),
-  key: text('One character for each byte. A long name is cut.'),
+  key: text('One character for each byte. A long name is truncated.'),
   keyBytes: count('The length of the whole name.'),
 }
 const SIZED_KEY = object({ ...NAMED_KEY, type: text(), bytes: count('As MEMORY USAGE returns it.') })
@@ -214,12 +214,14 @@ export const HOT_KEYS = listOf(
     callsPerSecond: number(),
     slowMsPerSecond: number('The time of its commands that took more than 0.1 ms each.'),
   }),
-  'The first request starts the sampling, which goes on for ten seconds after the last one.',
+  'The first request starts the sampling, which continues for ten seconds after the last one.',
 )
 
 const SIZES = {
   keyCount: count(),
-  keysVisited: count('Below keyCount: the walk goes on, and the sums of the prefixes are projected.'),
+  keysVisited: count(
+    'If less than keyCount, the scan is still running and the prefix totals are extrapolated.',
+  ),
   largest: listOf(SIZED_KEY),
   streams: listOf(SIZED_KEY, 'The largest ones.'),
   prefixes: listOf(object({ prefix: text('Empty: all other keys.'), keys: count(), bytes: count() })),
@@ -243,7 +245,7 @@ export const DEPARTURE = object({
 export function confirmationsOf<Result>(result: Schema<Result>) {
   return object({
     nodes: listOf(
-      object({ ...NODE_NAME, result: orNull(result, 'null: the node has not confirmed the order.') }),
+      object({ ...NODE_NAME, result: orNull(result, 'null: the node has not acknowledged the request.') }),
     ),
   })
 }

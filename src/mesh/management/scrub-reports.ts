@@ -9,7 +9,7 @@ import { count, flag, listOf, object, oneOf, orNull, text, type ValueOf } from '
 const KEY_BYTES_SHOWN = 128
 
 const MISMATCH = object({
-  key: text(`Quoted as for redis-cli, and cut after ${KEY_BYTES_SHOWN} bytes.`),
+  key: text(`Quoted as for redis-cli, and truncated after ${KEY_BYTES_SHOWN} bytes.`),
   database: count(),
   result: oneOf(MISMATCH_RESULTS),
   nodes: listOf(text(), 'The owners that were outvoted; without a majority, all that voted.'),
@@ -24,10 +24,10 @@ export const SCRUB_STATUS = object({
     object({
       id: SCRUB_RUN_ID,
       isDone: flag(),
-      isDisturbed: flag('Primaries have changed during the run, so keys may have been left out.'),
+      isDisturbed: flag('Primaries have changed during the run, so keys may have been skipped.'),
       slots: count('Slots that the node has covered as their primary.'),
       bytes: count('The work so far. A key counts as at least 1 KiB.'),
-      equal: count('Keys whose values are equal at all owners, repaired keys included.'),
+      equal: count('Keys whose values are equal on all owners, repaired keys included.'),
       skipped: count('Keys that an owner did not compare, because it was absent or had another version.'),
       replicasReplaced: count(),
       primariesReplaced: count(),

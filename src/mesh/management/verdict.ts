@@ -50,7 +50,7 @@ const RULES: readonly Rule[] = [
   { state: 'degraded', check: 'settings', level: 'warning', find: importing },
 ]
 
-export const MOVING = 'Slots are changing their owners.'
+export const MOVING = 'Slots are being rebalanced.'
 
 /** Keys and locks expire by the clock of their primary, so after a failover they end early or late by the skew. */
 export const SKEW_MS_MAX = 1000
@@ -85,7 +85,7 @@ export function verdictOf(
   const opening =
     states === ''
       ? `${counted(present.length, 'node')}, all keys are served.`
-      : `${isSlow ? 'Requests may have to wait:' : 'All keys are served, but'} ${states}.`
+      : `${isSlow ? 'Requests may be delayed:' : 'All keys are served, but'} ${states}.`
   const isOk = troubles.length === 0 && nodes.every(({ state }) => state === 'serving')
   return {
     state: isOk ? 'ok' : 'degraded',
@@ -110,8 +110,8 @@ function statesOf(nodes: readonly JudgedNode[]): string {
 export function twoMeshes(ownId: string, { addresses, meshId }: OtherMesh): Text {
   const [younger, which] = ownId > meshId ? [ownId, 'this one'] : [meshId, 'the other one']
   return {
-    text: `Two meshes were founded, and both have data: this one (${ownId}), and ${meshId} at ${listed(addresses)}.`,
-    advice: `The younger is ${which}, if both were founded with correct clocks. To drop its keys and let its nodes join the older one, run: hypercache dissolve ${younger}`,
+    text: `Two meshes were bootstrapped, and both have data: this one (${ownId}), and ${meshId} at ${listed(addresses)}.`,
+    advice: `The newer one is ${which}, if both were bootstrapped with correct clocks. To drop its keys and let its nodes join the older one, run: hypercache dissolve ${younger}`,
   }
 }
 
@@ -126,7 +126,7 @@ function unserved({ awaited, nodes, seeking, stalled, unservedSlots }: Mesh): Te
   if (seeking !== undefined) return seekingText(seeking, opening)
   return {
     text: `${opening}.`,
-    advice: 'If this lasts, run hypercache doctor: the nodes may not reach each other.',
+    advice: 'If this persists, run hypercache doctor: the nodes may be unable to reach each other.',
   }
 }
 
@@ -135,12 +135,12 @@ export function waitingFor(nodes: Situation['awaited'], opening: string): Text {
   const commands = awaited.slice(0, 3).map(({ name }) => `hypercache forget ${name}`)
   if (awaited.every(({ isEmpty }) => isEmpty))
     return {
-      text: `${opening}: ${namesOf(awaited)} came back with an empty or damaged disk, and may have been the only holders of some writes.`,
-      advice: `Start them with their former disks. To go on without these, run: ${commands.join('; ')}`,
+      text: `${opening}: ${namesOf(awaited)} came back with an empty or corrupt disk, and may have been the only holders of some writes.`,
+      advice: `Start them with their original disks. To continue without them, run: ${commands.join('; ')}`,
     }
   return {
-    text: `${opening}: the mesh waits for ${namesOf(awaited)}.`,
-    advice: `Start the missing nodes, or mend the network. If a node is switched off and will not return, run: ${commands.join('; ')}`,
+    text: `${opening}: the mesh is waiting for ${namesOf(awaited)}.`,
+    advice: `Start the missing nodes, or fix the network. If a node is powered off and will not return, run: ${commands.join('; ')}`,
   }
 }
 
@@ -150,20 +150,20 @@ export function seekingText(
 ): Text {
   if (count > 0)
     return {
-      text: `${opening}: this node has found no mesh, and waits for ${count} more ${count === 1 ? 'node' : 'nodes'} to found one.`,
+      text: `${opening}: this node has found no mesh, and is waiting for ${count} more ${count === 1 ? 'node' : 'nodes'} to bootstrap one.`,
       advice: 'Start the other nodes. For a mesh of fewer nodes, set bootstrap-expect.',
     }
   if (seeds.length === 0)
     return {
-      text: `${opening}: this node waits for the mesh to let it in.`,
+      text: `${opening}: this node is waiting to be admitted to the mesh.`,
       advice:
-        'Run hypercache status at a seed: the mesh may wait for lost nodes. A new mesh is founded only by nodes that are among their own seeds.',
+        'Run hypercache status on a seed: the mesh may be waiting for lost nodes. A new mesh is bootstrapped only by nodes that are among their own seeds.',
     }
   const rule = needsAllSeeds
     ? 'With appendonly yes, a new mesh needs all seeds, because a missing one may hold the data. To start an empty mesh without them, remove them from seeds, or set bootstrap-expect.'
     : 'A new mesh needs a majority of the seeds.'
   return {
-    text: `${opening}: this node has found no mesh, and waits for the seeds ${listed(seeds)}.`,
+    text: `${opening}: this node has found no mesh, and is waiting for the seeds ${listed(seeds)}.`,
     advice: `Start the nodes at these addresses, or open their bus ports. ${rule}`,
   }
 }
@@ -173,7 +173,7 @@ function fewCopies({ copies, isOn, replicationFactor, spareOwners }: Mesh): Text
   const advice =
     replicationFactor < 3 ? 'Run hypercache replication-factor 3.' : 'Start the missing node, or another one.'
   return {
-    text: `Some or all keys have only ${counted(copies, 'copy', 'copies')}: one more failure stops them.`,
+    text: `Some or all keys have only ${counted(copies, 'copy', 'copies')}: one more failure makes them unavailable.`,
     advice,
   }
 }
@@ -183,7 +183,7 @@ function moving({ nodes }: Mesh): Text | undefined {
   if (nodes.some(({ state }) => state !== 'serving')) return undefined
   const placements = new Set(nodes.map(({ condition }) => condition?.fingerprint))
   const isMoving = placements.size > 1 || nodes.some(({ condition }) => condition?.isRecovering)
-  return isMoving ? { text: MOVING, advice: 'Stop no node until that is done.' } : undefined
+  return isMoving ? { text: MOVING, advice: 'Do not stop any node until that is done.' } : undefined
 }
 
 function differingCopies({ nodes }: Mesh): Text | undefined {
@@ -192,7 +192,7 @@ function differingCopies({ nodes }: Mesh): Text | undefined {
   const keyCount = those.reduce((sum, { condition }) => sum + condition!.differingKeys, 0)
   return {
     text: `The copies of ${counted(keyCount, 'key')} have different values, so a failover can change what clients read.`,
-    advice: `Check the keys that the log of ${namesOf(those)} names, then run hypercache repair --deep.`,
+    advice: `Check the keys listed in the log of ${namesOf(those)}, then run hypercache repair --deep.`,
   }
 }
 
@@ -218,8 +218,8 @@ function fullDisks({ nodes }: Mesh): Text | undefined {
   const those = nodes.filter(({ figures }) => figures?.disk?.isFull)
   if (those.length === 0) return undefined
   return {
-    text: `The disk of ${namesOf(those)} is nearly full, so writes that need room get -OOM.`,
-    advice: 'Free some room or remove keys: the node notices that by itself.',
+    text: `The disk of ${namesOf(those)} is nearly full, so writes that need space get -OOM.`,
+    advice: 'Free up space or remove keys: the node detects this automatically.',
   }
 }
 
@@ -253,7 +253,7 @@ function unequalSettings({ nodes }: Mesh): Text | undefined {
       return {
         text: `${first!.name} and ${name} differ in ${directives.join(', ')}.`,
         advice:
-          'Give all nodes the same value in their configuration. CONFIG SET changes all at once, if the directive allows it.',
+          'Give all nodes the same value in their configuration. CONFIG SET changes all nodes, if the directive allows it.',
       }
   }
   return undefined
@@ -275,7 +275,7 @@ function withoutSeeds({ nodes }: Mesh): Text | undefined {
   const those = nodes.filter(({ condition }) => condition?.hasSeeds === false)
   if (those.length === 0 || nodes.length === 1) return undefined
   return {
-    text: `${namesOf(those)} ${those.length === 1 ? 'has' : 'have'} no seeds, and would found a second mesh after a restart out of reach of the others.`,
+    text: `${namesOf(those)} ${those.length === 1 ? 'has' : 'have'} no seeds, and would bootstrap a second mesh if restarted while the others are unreachable.`,
     advice: 'Give all nodes the same list of seeds.',
   }
 }
@@ -284,7 +284,7 @@ function importing({ nodes }: Mesh): Text | undefined {
   if (!nodes.some(({ condition }) => condition?.isImporting)) return undefined
   return {
     text: 'An import is running: no key expires, and none is evicted.',
-    advice: 'Send clients here after its switch. If the import has died, this ends within 15 s.',
+    advice: 'Send clients here after the cutover. If the import has died, this ends within 15 s.',
   }
 }
 

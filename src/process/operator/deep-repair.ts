@@ -67,7 +67,7 @@ function resultOf(runs: readonly ScrubRunReport[], missed: readonly string[], sl
   if (json.unresolved > 0) problems.push(`The copies of ${counted(json.unresolved, 'key')} still differ.`)
   if (json.skipped > 0)
     problems.push(
-      `${counted(json.skipped, 'key')} could not be compared at all owners. Repeat the repair when all nodes are serving.`,
+      `${counted(json.skipped, 'key')} could not be compared on all owners. Repeat the repair when all nodes are serving.`,
     )
   if (missed.length > 0) problems.push(`No result from ${listed(missed)}. Repeat the repair.`)
   else if (runs.length === 0) problems.push('Each key has only one copy, so there is nothing to compare.')
@@ -79,7 +79,7 @@ function resultOf(runs: readonly ScrubRunReport[], missed: readonly string[], sl
   const unlisted = repaired + json.unresolved - lines.length
   if (unlisted > 0) lines.push(`... and ${counted(unlisted, 'more key')}`)
   lines.push(
-    `Deep repair is ${isOk ? 'complete' : 'incomplete'}: ${counted(json.equal, 'key')} equal at all owners, ${repaired} repaired.`,
+    `Deep repair is ${isOk ? 'complete' : 'incomplete'}: ${counted(json.equal, 'key')} equal on all owners, ${repaired} repaired.`,
   )
   return { json, isOk, text: [...lines, ...problems].join('\n') }
 }

@@ -41,7 +41,7 @@ async function checkMesh(api: NodeApi): Promise<readonly Finding[]> {
   const { members } = await api.request('/cluster/members', MEMBERS)
   const own = (await Promise.all(members.map((member) => checkAccess(api, member)))).flat()
   if (own.length === 0)
-    own.push(finding('ok', 'ports', 'This machine reaches the client port and the HTTP port of each node.'))
+    own.push(finding('ok', 'ports', 'This machine can reach the client and HTTP ports of each node.'))
   return [...own, ...findings]
 }
 
@@ -60,7 +60,7 @@ async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
       finding(
         'warning',
         'ports',
-        `This machine does not reach the ${what} port of ${name} at ${joinAddress(host, at)} (${why}).`,
+        `This machine cannot reach the ${what} port of ${name} at ${joinAddress(host, at)} (${why}).`,
         advice,
       ),
     )
@@ -96,11 +96,11 @@ async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
     closed(
       'HTTP',
       httpPort,
-      'the port is open, but no node answers',
-      'Check that the node is not frozen, and that no other program has its --http-port.',
+      'the port is open, but no node responds',
+      'Check that the node is not frozen, and that no other process uses its --http-port.',
     )
   else if (answer instanceof Failure || answer.members.find(({ isSelf }) => isSelf)?.id !== id)
-    closed('HTTP', httpPort, 'another program or version listens there', 'Give the node a free --http-port.')
+    closed('HTTP', httpPort, 'another program or version is listening', 'Give the node a free --http-port.')
   return found
 }
 
@@ -121,7 +121,7 @@ async function checkMachine(config: Config): Promise<Finding[]> {
     for (const host of hosts) why ??= await listenError(protocol, host, number)
     const advice =
       why === 'EADDRINUSE'
-        ? `Stop the program that uses it, or choose another ${flag}.`
+        ? `Stop the process that uses it, or choose another ${flag}.`
         : `Check --bind and ${flag}.`
     found.push(
       why === undefined
@@ -140,7 +140,9 @@ async function checkCertificates(config: Config): Promise<Finding[]> {
   if (!needsCertificates(config)) return []
   const credentials = readCredentials(config, await import('node:tls'))
   if (typeof credentials === 'string')
-    return [finding('problem', 'certificates', `${credentials}.`, 'The node does not start like this.')]
+    return [
+      finding('problem', 'certificates', `${credentials}.`, 'The node cannot start with this configuration.'),
+    ]
   const names = (['cluster-announce-hostname', 'cluster-announce-ip', 'advertise'] as const).map((name) =>
     config.text(name),
   )
@@ -175,8 +177,8 @@ async function checkSeed(config: Config, seed: string, busPort: number): Promise
     finding(
       'warning',
       'ports',
-      `The seed ${seed} does not answer (${why}).`,
-      'If that node runs, open its bus port: the client port + 10000.',
+      `The seed ${seed} does not respond (${why}).`,
+      'If that node is running, open its bus port: the client port + 10000.',
     ),
   ]
 }

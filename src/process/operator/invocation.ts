@@ -82,7 +82,7 @@ function urlOf(config: Config, own: ReadonlyMap<string, string>): string {
   const url = own.get('url') ?? `${scheme}://${joinAddress(host, port)}`
   if (/^https?:\/\/[^@?#]+$/.test(url) && URL.canParse(url)) return url
   throw new Failure(
-    'name the node as --host 10.0.0.1 --port 6379, or as --url http://10.0.0.1:8379',
+    'specify the node as --host 10.0.0.1 --port 6379, or as --url http://10.0.0.1:8379',
     EXIT.usage,
   )
 }

@@ -69,7 +69,7 @@ export async function repair({ api, flags, terminal }: Invocation): Promise<Resu
     const left = (name: 'pending' | 'slotsLeft'): number =>
       sumOf([...working], ({ id }) => latest.get(id)?.[name])
     if (working.size > 0)
-      return `${counted(left('pending'), 'comparison')} left, ${counted(left('slotsLeft'), 'slot')} under way, ${json.keysRepaired} sent`
+      return `${counted(left('pending'), 'comparison')} left, ${counted(left('slotsLeft'), 'slot')} in progress, ${json.keysRepaired} sent`
     // A node that has not joined its mesh has nobody to compare with, so nothing fails there.
     const isDown = overview.state === 'down'
     const isOk = json.failed + missed.length === 0 && !isDown
@@ -77,7 +77,7 @@ export async function repair({ api, flags, terminal }: Invocation): Promise<Resu
       `Repair is ${isOk ? 'complete' : 'incomplete'}: ${counted(comparisons, 'comparison')}, ${repaired}.`,
     ]
     if (isDown) lines.push(overview.summary)
-    if (missed.length > 0) lines.push(`No answer from ${listed(missed)}.`)
+    if (missed.length > 0) lines.push(`No response from ${listed(missed)}.`)
     if (!isOk)
       lines.push(
         `${counted(json.failed, 'comparison')} failed. Repeat the repair when all nodes are serving.`,
@@ -113,7 +113,7 @@ export async function drain({ api, flags, operand, terminal }: Invocation): Prom
       if (observer !== undefined) throw overview
       return resultOf(
         false,
-        `${name} no longer answers. No other node could be asked whether it has all keys.`,
+        `${name} no longer responds. No other node was reachable to verify that it has all keys.`,
       )
     }
     end = handoverEndOf(end, overview, id, performance.now() > lateMs)
@@ -166,7 +166,7 @@ export async function placement({ api, flags, operand: mode, terminal }: Invocat
     if (mode !== '' && isInFlux(json)) return json.summary
     const seen =
       advice === '' && requests.length > 0
-        ? `Requests that need one primary: ${requests.join('; ')}.`
+        ? `Requests that need a single primary: ${requests.join('; ')}.`
         : advice
     const lines = [`The placement is ${json.placement.mode}. ${text}`, seen]
     return { json: json.placement, text: lines.filter(Boolean).join('\n'), isOk: json.state !== 'down' }
@@ -189,7 +189,7 @@ const COMPLETE: HandoverEnd = { what: 'is drained', slots: 0 }
 function handoverEndOf(before: HandoverEnd, { nodes }: Overview, id: string, isLate: boolean): HandoverEnd {
   const { figures, health, state } = nodes.find((node) => node.id === id) ?? {}
   if (figures && state === 'draining')
-    return isLate ? { what: 'ran out of time', slots: figures.slotsMigrating } : COMPLETE
+    return isLate ? { what: 'timed out', slots: figures.slotsMigrating } : COMPLETE
   const slots = importingCountOf(nodes)
   const isLost = figures === null && (health === 'suspect' || health === 'failed')
   return isLost && !isLate && slots > before.slots ? { what: 'failed', slots } : before

@@ -27,9 +27,9 @@ export class Failure extends Error {
 const DEADLINE_MS = 10_000
 const ANSWER_BYTES_MAX = 16 * 2 ** 20
 const REFUSAL = object({ error: text(), code: text() })
-const USE_TLS = ': name the file of the node with --config, or give --tls-port and --tls-ca-cert-file'
+const USE_TLS = ": specify the node's config file with --config, or pass --tls-port and --tls-ca-cert-file"
 const NO_TOKEN =
-  'the token is wrong or missing: set HYPERCACHE_HTTP_ADMIN_TOKEN, or name the file of the node with --config'
+  "the token is wrong or missing: set HYPERCACHE_HTTP_ADMIN_TOKEN, or specify the node's config file with --config"
 
 export class NodeApi {
   readonly url: string
@@ -77,7 +77,7 @@ export class NodeApi {
     const { body, status } = await this.#send(path, input).catch((error: NodeJS.ErrnoException) => {
       if (error instanceof UntrustedNode)
         throw new Failure(
-          `${error.message}. Name its CA with --tls-ca-cert-file, and the node by a name in its certificate`,
+          `${error.message}. Specify its CA with --tls-ca-cert-file, and address the node by a name in its certificate`,
           EXIT.noAccess,
           'UNTRUSTED',
         )
@@ -87,18 +87,18 @@ export class NodeApi {
           : error.code === 'ENOENT'
             ? error.message
             : (error.code ?? error.message)
-      const advice = 'Name a running node with --host and --port, or with --url'
-      throw new Failure(`no node answers at ${this.url} (${why}). ${advice}`, EXIT.noAccess, 'NO_ANSWER')
+      const advice = 'Specify a running node with --host and --port, or with --url'
+      throw new Failure(`no node responds at ${this.url} (${why}). ${advice}`, EXIT.noAccess, 'NO_ANSWER')
     })
     const value = status < 300 ? readJson(schema, body) : undefined
     if (value !== undefined) return value
     const refusal = readJson(REFUSAL, body)
     if (refusal === undefined || refusal.code === 'NOT_FOUND')
-      throw new Failure(`${this.url} is no node of this version (HTTP status ${status})`, EXIT.noAccess)
+      throw new Failure(`${this.url} is not a node of this version (HTTP status ${status})`, EXIT.noAccess)
     const exitCode = { 400: EXIT.usage, 401: EXIT.noAccess, 403: EXIT.noAccess }[status] ?? EXIT.trouble
     const hint =
       refusal.code === 'UNSAFE'
-        ? ' (--force goes on anyway)'
+        ? ' (--force overrides this check)'
         : refusal.error.endsWith('needs TLS')
           ? USE_TLS
           : ''
@@ -130,7 +130,7 @@ export class NodeApi {
         response.setEncoding('utf8').on('error', reject)
         response.on('data', (chunk: string) => {
           body += chunk
-          if (body.length > ANSWER_BYTES_MAX) sent.destroy(new Error('the answer is too long'))
+          if (body.length > ANSWER_BYTES_MAX) sent.destroy(new Error('the response is too long'))
         })
         response.on('end', () => resolve({ status: response.statusCode!, body }))
       })

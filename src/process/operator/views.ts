@@ -84,7 +84,7 @@ function workOf({ figures, name }: NodeOverview): string[] {
   if (figures?.slotsMigrating)
     lines.push(`${name} has yet to hand over ${counted(figures.slotsMigrating, 'slot')}.`)
   if (figures?.isRebalancePaused) lines.push(`${name} has paused rebalancing.`)
-  if (figures?.hints) lines.push(`${name} keeps ${counted(figures.hints, 'hint')} for absent nodes.`)
+  if (figures?.hints) lines.push(`${name} holds ${counted(figures.hints, 'hint')} for unreachable nodes.`)
   return lines
 }
 
@@ -107,7 +107,7 @@ export function topText({ hot, keyCount, keysVisited, largest, prefixes, silent 
     rows.length === 0 ? [none] : tableOf(rows.slice(0, TOP_SHOWN), columns)
   const visited = `${Math.floor((100 * keysVisited) / keyCount)}% of ${counted(keyCount, 'key')}`
   return paragraphs(
-    shown(hot, 'No key is used often or slowly.', {
+    shown(hot, 'No hot or slow keys.', {
       'HOT KEY': keyText,
       'CALLS/S': ({ callsPerSecond }) => Math.ceil(callsPerSecond),
       'SLOW MS/S': ({ slowMsPerSecond }) => slowMsPerSecond.toFixed(1),
@@ -127,8 +127,8 @@ export function topText({ hot, keyCount, keysVisited, largest, prefixes, silent 
       MEMORY: ({ bytes }) => humanBytes(bytes),
       KEYS: ({ keys }) => keys,
     }),
-    keysVisited < keyCount ? [`The sizes come from ${visited}. With --watch the nodes visit them all.`] : [],
-    silent.length > 0 ? [`No answer from ${listed(silent)}.`] : [],
+    keysVisited < keyCount ? [`The sizes come from ${visited}. With --watch the nodes scan them all.`] : [],
+    silent.length > 0 ? [`No response from ${listed(silent)}.`] : [],
   )
 }
 
@@ -150,7 +150,7 @@ export function ownersText({ key, owners, slot, summary }: KeyOwners): string {
   const table = tableOf(owners, {
     OWNER: ({ name }) => name,
     ROLE: ({ role }) => role,
-    HAS: ({ copy }) => (copy?.state === 'present' ? copy.type : (copy?.state ?? 'no answer')),
+    HAS: ({ copy }) => (copy?.state === 'present' ? copy.type : (copy?.state ?? 'no response')),
     TERM: ({ copy }) => (copy?.version ? copy.term : null),
     VERSION: ({ copy }) => copy?.version || null,
     WRITTEN: ({ copy }) => timeText(copy?.writtenAtMs),

@@ -32,7 +32,7 @@ import {
 type PostedJob = Omit<ScriptJob, 'request'> & { readonly request: Uint8Array }
 
 const DIVERGED =
-  'ERR Script stopped: it ran long, and called other commands when it was repeated in a thread.'
+  'ERR Script stopped: it ran long, and called different commands when it was rerun in a thread.'
 
 const channel = new ScriptChannel(WORKER, workerData.memory, workerData.port)
 

@@ -37,8 +37,8 @@ const NEWER_TYPES: Readonly<Record<number, (count: number) => string>> = {
 
 /** By the value of CONSISTENCY_FIELD, which nodes of 0.1.0 do not send. */
 const SUMMARIES = new Map([
-  ['all-keys', 'has the keys of the mesh at one point in time.'],
-  ['per-slot', 'has the keys of the mesh, each slot at one point in time.'],
+  ['all-keys', 'is a point-in-time snapshot of the mesh.'],
+  ['per-slot', 'is a per-slot point-in-time snapshot of the mesh.'],
 ])
 
 const ATTEMPTS_MAX = 3
@@ -186,7 +186,7 @@ function readHeader(text: string, name: string): { mark: string; length: number 
   if (lines.length < 3 && text.length < LINES_BYTES_MAX) return undefined
   const mark = /^\$EOF:(\w{40})$/.exec(lines[2] ?? '')?.[1]
   if (mark === undefined)
-    throw new TransferError(`${name} is no node of a mesh: name one with --host and --port`)
+    throw new TransferError(`${name} is not a mesh node: specify one with --host and --port`)
   return { mark, length: lines.join('\r\n').length + 2 }
 }
 
@@ -210,7 +210,7 @@ async function verify(path: string, signal: AbortSignal, progress: Progress): Pr
   return [
     SUMMARIES.get(consistency) ??
       'is written, but this version of the server does not take point-in-time snapshots.',
-    ...needs.map(([type, text]) => `To load it takes, for ${text(typeCounts.get(Number(type))!)}`),
+    ...needs.map(([type, text]) => `Required to load ${text(typeCounts.get(Number(type))!)}`),
   ].join('\n')
 }
 

@@ -16,7 +16,7 @@ export async function* keysOfFile(
   const file = await openFile(path, 'r')
   try {
     if (!(await file.stat()).isFile())
-      throw new TransferError(`${path} is no regular file, and cannot be read twice`)
+      throw new TransferError(`${path} is not a regular file, and cannot be read twice`)
     yield* keysOf(
       new Input(async (into) => (await file.read(into, 0, into.length)).bytesRead),
       onOther,

@@ -99,10 +99,10 @@ export class Follower {
       const socket = await openSocket(this.#address).catch(() => undefined)
       if (socket !== undefined) await this.#follow(socket)
       if (this.#isStopped) return
-      this.#say(`The connection to ${this.#source.name} has broken.`)
+      this.#say(`The connection to ${this.#source.name} was lost.`)
       await sleep(RETRY_MS)
       await this.#source.repeat(() => this.#findPrimary())
-      if (this.#id !== '?' && !this.isLoaded) throw new BeginAgain('the snapshot of the source was cut short')
+      if (this.#id !== '?' && !this.isLoaded) throw new BeginAgain('the snapshot of the source was truncated')
     }
   }
 
@@ -177,11 +177,11 @@ export class Follower {
     }
     const [answer, id, offset] = line!.slice(1).split(' ')
     if (!line!.startsWith('+'))
-      throw new RefusesReplicas(`${this.#source.name} refuses a replica (${line!.slice(1, 100)})`)
+      throw new RefusesReplicas(`${this.#source.name} refuses replication (${line!.slice(1, 100)})`)
     if (answer === 'FULLRESYNC' && this.#id !== '?')
-      throw new BeginAgain('the source no longer has the writes since the break')
+      throw new BeginAgain('the source no longer has the writes since the disconnect')
     if (answer === 'FULLRESYNC') this.#offset = Number(offset)
-    else this.#say(`The import goes on where it was, at ${this.#source.name}.`)
+    else this.#say(`The import resumes where it stopped, at ${this.#source.name}.`)
     this.#id = id ?? this.#id
     if (this.#ranges.size === 0) this.#ranges = rangesOf((await this.#source.send([['COMMAND']]))[0]!)
     await this.#offsetOfSource()
@@ -309,7 +309,7 @@ export class Follower {
     }
     if (hasRestarted)
       throw new TransferError(`${this.#source.name} has restarted, and may have lost data that the mesh has`)
-    return this.#isStopped ? undefined : new Error('neither it nor one of its replicas answers as a primary')
+    return this.#isStopped ? undefined : new Error('neither it nor one of its replicas responds as a primary')
   }
 }
 
@@ -345,7 +345,7 @@ function readCommand(input: Input): Buffer[] | undefined {
   let at = input.position
   const readCount = (mark: string): number => {
     if (at < end && bytes[at] !== mark.charCodeAt(0))
-      throw new TransferError('the replication stream is damaged')
+      throw new TransferError('the replication stream is corrupt')
     let count = 0
     while (++at < end && bytes[at] !== 13) count = count * 10 + ((bytes[at]! - 48) & 15)
     at += 2

@@ -49,7 +49,7 @@ const SWITCH_PAUSE_MS = 10_000
 /** A write that the source took after the switch would be lost. */
 const FINAL_PAUSE_MS = 7 * 24 * 3600 * 1000
 const STILL_WRITTEN =
-  'the source cannot be paused, and clients still write to it: stop them before the switch'
+  'the source cannot be paused, and clients still write to it: stop them before the cutover'
 
 export class LiveImport {
   readonly #target: Target
@@ -107,7 +107,7 @@ export class LiveImport {
       } else if (replication.get('role') === 'slave') {
         const primary = `${replication.get('master_host')}:${replication.get('master_port')}`
         throw new TransferError(
-          `${seed.name} is a replica, where the switch cannot pause writers: name its primary, ${primary}`,
+          `${seed.name} is a replica, where the cutover cannot pause writers: specify its primary, ${primary}`,
         )
       }
     } finally {
@@ -135,7 +135,7 @@ export class LiveImport {
     for (const { server } of this.#primaries) {
       const layout = layoutOf(await server.call('CLUSTER', 'NODES'))
       if (layout !== this.#layout || layout.includes('['))
-        throw new TransferError('slots of the cluster are moving: import when the resharding has ended')
+        throw new TransferError('slots of the cluster are moving: import when the resharding has finished')
     }
   }
 
@@ -149,7 +149,7 @@ export class LiveImport {
     await this.#compareAll()
     if (switchWanted !== undefined) {
       progress.say(
-        `The mesh ${scans ? 'has a copy of' : 'follows'} the source. Press Enter, or send SIGUSR2, to switch.`,
+        `The mesh ${scans ? 'has a copy of' : 'follows'} the source. Press Enter, or send SIGUSR2, to cut over.`,
       )
       if (!scans) progress.show(() => this.#state())
       await switchWanted()
@@ -163,7 +163,7 @@ export class LiveImport {
     const writeCount = sum(this.#followers.map((follower) => follower.writeCount))
     const dirtyCount = sum(this.#followers.map(({ dirty }) => dirty.size))
     const behind = counted(this.#lagBytes, 'byte')
-    return `Followed ${counted(writeCount, 'write')}, ${behind} behind, ${counted(dirtyCount, 'key')} to copy at the switch.`
+    return `Followed ${counted(writeCount, 'write')}, ${behind} behind, ${counted(dirtyCount, 'key')} to copy at the cutover.`
   }
 
   async #switch(): Promise<string> {
@@ -194,9 +194,9 @@ export class LiveImport {
     this.#isPaused = false
     await this.#toAll('CLIENT', 'PAUSE', FINAL_PAUSE_MS, 'WRITE')
     const source = isPaused
-      ? 'The source takes no writes for seven days, or until CLIENT UNPAUSE.'
+      ? 'The source accepts no writes for seven days, or until CLIENT UNPAUSE.'
       : 'The source cannot be paused: what is written to it from now on does not reach the mesh.'
-    return `The mesh has the keys of the source: move the clients now. The switch took ${lasted(performance.now() - startMs)}.\n${source}`
+    return `The mesh has the keys of the source: move the clients now. The cutover took ${lasted(performance.now() - startMs)}.\n${source}`
   }
 
   /** True if all primaries have taken the request. */

@@ -79,7 +79,7 @@ export class NodeTransfers implements KeyTransfers {
   }
 
   close(): void {
-    for (const client of this.#clients) client.destroy(new Error('the node stops'))
+    for (const client of this.#clients) client.destroy(new Error('the node is stopping'))
   }
 
   /** Begins after the running command. The clients that `work` adds are closed with its own. */

@@ -43,7 +43,7 @@ export class Progress {
       if (count() === 0) return 'Waiting for the first keys.'
       const share = Math.min(99, Math.floor((100 * count()) / total))
       const leftMs = (1000 * Math.max(0, total - count())) / Math.max(1, rate())
-      return `${verb} ${counted(count(), 'key')} (${share} %), ${counted(rate(), 'key')} a second, ${lasted(leftMs)} left.`
+      return `${verb} ${counted(count(), 'key')} (${share} %), ${counted(rate(), 'key')} per second, ${lasted(leftMs)} left.`
     })
     await run().finally(() => clearInterval(waiting))
     this.stop()

@@ -38,7 +38,7 @@ export class Input {
     if (this.end === this.bytes.length) {
       const rest = this.bytes.subarray(this.position)
       if (rest.length >= WINDOW_BYTES_MAX)
-        throw new TransferError('a value is longer than 1 GiB, or its length is damaged')
+        throw new TransferError('a value is longer than 1 GiB, or its length is corrupt')
       this.bytes = withView(
         Buffer.allocUnsafeSlow(Math.min(Math.max(CHUNK_BYTES, 2 * rest.length), WINDOW_BYTES_MAX)),
       )

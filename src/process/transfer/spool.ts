@@ -86,7 +86,7 @@ export class Spool {
         at += writeSync(this.#file, bytes, at, undefined, this.#writeAt + at)
       this.#writeAt += bytes.length
     } catch (error) {
-      const cause = `the source sends faster than the mesh takes, and ${tmpdir()} cannot hold the rest`
+      const cause = `the source sends faster than the mesh can ingest, and ${tmpdir()} cannot buffer the rest`
       this.#failure = new TransferError(`${cause} (${(error as Error).message}): set TMPDIR to a larger disk`)
     }
   }

@@ -78,7 +78,7 @@ export class Skipped {
   /** Throws unless the user has agreed to leave them out. */
   assertAgreed(isAgreed: boolean): void {
     if (this.names.size > 0 && !isAgreed)
-      throw new TransferError(`the mesh cannot hold ${this}. With --skip the import leaves them out`)
+      throw new TransferError(`the mesh cannot hold ${this}. With --skip the import skips them`)
   }
 }
 
@@ -158,7 +158,7 @@ export class Target {
     const entry = entryOfPayload(payload)
     this.skipped.add(
       name,
-      typeof entry === 'string' ? entry : 'whose value is damaged, or beyond a limit of the mesh',
+      typeof entry === 'string' ? entry : 'whose value is corrupt, or beyond a limit of the mesh',
     )
   }
 
@@ -289,7 +289,7 @@ export async function suspendExpiry(mesh: Server, signal: AbortSignal, onBegun: 
       await mesh.call('CONFIG', 'SET', 'import-until', untilMs)
       if (performance.now() > endMs)
         throw new TransferError(
-          `the mesh has not heard the import for ${SUSPENSION_MS / 1000} s, and may have let keys expire`,
+          `the mesh has not received a heartbeat from the import for ${SUSPENSION_MS / 1000} s, and may have let keys expire`,
         )
       if (endMs === Number.POSITIVE_INFINITY) onBegun()
       endMs = startMs + SUSPENSION_MS

@@ -65,7 +65,7 @@ function addressOfMesh({ config, flags, terminal }: Invocation): Address {
 function addressOfSource({ config, operand, terminal }: Invocation): Address | undefined {
   if (!/^\w+:\/\//.test(operand)) return undefined
   const usage = new Failure(
-    'name the source as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT; rediss:// is with TLS. All databases are imported',
+    'specify the source as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT; rediss:// uses TLS. All databases are imported',
     EXIT.usage,
   )
   if (!/^(?:redis|valkey)s?:\/\/[^/?#]+(?:\/0?)?$/.test(operand) || !URL.canParse(operand)) throw usage
@@ -129,7 +129,7 @@ async function runImport(invocation: Invocation, progress: Progress): Promise<st
 async function assertFree(mesh: Server, mayHaveKeys: boolean): Promise<void> {
   const [, untilMs] = (await mesh.call('CONFIG', 'GET', 'import-until')) as Buffer[]
   if (untilMs === undefined)
-    throw new TransferError(`${mesh.name} is no node of a mesh: name one with --host and --port`)
+    throw new TransferError(`${mesh.name} is not a mesh node: specify one with --host and --port`)
   if (Number(untilMs) > millisecondsOf(await mesh.call('TIME')))
     throw new TransferError('another import is running, or has died less than 15 s ago')
   const count = sum((await sizesOfMesh(mesh)).values())
@@ -183,7 +183,7 @@ async function follow(
     } catch (error) {
       if (error instanceof RefusesReplicas) options = { ...options, scans: true }
       else if (!(error instanceof BeginAgain) || beginnings === BEGINNINGS_MAX) throw error
-      const next = options.scans ? 'reads it with SCAN, and the switch will take longer' : 'begins again'
+      const next = options.scans ? 'reads it with SCAN, and the cutover will take longer' : 'restarts'
       progress.say(`Because ${error.message}, the import ${next}.`)
     } finally {
       progress.stop()
@@ -195,7 +195,7 @@ async function follow(
 }
 
 function withSkipped(result: string, { skipped }: Target): string {
-  return skipped.names.size === 0 ? result : `${result}\nLeft out: ${skipped}.`
+  return skipped.names.size === 0 ? result : `${result}\nSkipped: ${skipped}.`
 }
 
 /** The end of the input is no wish: a service has none. */

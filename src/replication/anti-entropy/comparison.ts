@@ -178,7 +178,7 @@ export class Comparison {
       keys += next.keys
       this.#differing.pop()
     }
-    if (buckets.slots.length === 0) assertionFailed('A portion has at least one slot.')
+    if (buckets.slots.length === 0) assertionFailed('A batch must have at least one slot.')
     this.#compare(buckets)
   }
 

@@ -237,7 +237,7 @@ export class AntiEntropy {
       ...this.#parts,
       isUrgent: done !== undefined,
       pace: (bytes, next) => {
-        if (this.#parked !== null) assertionFailed('A comparison takes one step at a time.', { peerId })
+        if (this.#parked !== null) assertionFailed('A comparison runs one step at a time.', { peerId })
         this.#bytesLeft -= bytes
         if (this.#bytesLeft > 0 && !this.#isLagging) next()
         else this.#parked = next
@@ -261,7 +261,7 @@ export class AntiEntropy {
 
   #onDone(repair: Comparison): void {
     const { open, peerId, result, slot, startedMs, tree } = repair
-    if (this.#running !== repair) assertionFailed('A comparison ends once.', { peerId })
+    if (this.#running !== repair) assertionFailed('A comparison must complete only once.', { peerId })
     const nowMs = this.#parts.clock.monotonicMs()
     this.#running = null
     this.#note(repair, nowMs - this.#startedMs)

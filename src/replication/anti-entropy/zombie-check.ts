@@ -90,7 +90,7 @@ export class ZombieCheck {
 
   #decide(late: readonly PossibleZombie[]): void {
     this.#queriedCount -= late.length
-    if (this.#queriedCount < 0) assertionFailed('A zombie check ends once.')
+    if (this.#queriedCount < 0) assertionFailed('A zombie check must complete only once.')
     const pushes = new Map<string, PossibleZombie[]>()
     const pulls = new Map<string, PossibleZombie[]>()
     for (const key of late) {
@@ -128,7 +128,7 @@ export class ZombieCheck {
 function noteVersion(key: PossibleZombie, peerId: string, here: number, version: number, term: number): void {
   const isKnown = here === STANDS_NOWHERE || here === STANDS_AS_ENTRY || here === STANDS_AS_TOMBSTONE
   if (!isKnown) return
-  if (--key.unknown < 0) assertionFailed('An owner counts once for a key.', { peerId })
+  if (--key.unknown < 0) assertionFailed('An owner must be counted only once per key.', { peerId })
   const isNewer = here !== STANDS_NOWHERE && supersedes(version, term, key.version, key.term)
   if (isNewer) key.newerAt = peerId
   else if (here === STANDS_AS_ENTRY && version === key.version && term === key.term) key.holders++

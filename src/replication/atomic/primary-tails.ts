@@ -74,7 +74,7 @@ export class PrimaryTails implements BatchMarker {
     const versions = marked.map(({ last }) => last)
     for (const tail of marked) {
       const { committed, last, lastSent, scope, term } = tail
-      if (last < lastSent) assertionFailed('The marks of a tail only rise.', { scope, last, lastSent })
+      if (last < lastSent) assertionFailed("A tail's marks must never decrease.", { scope, last, lastSent })
       writeMark({ slot: scope, term, committed, previous: lastSent, last }, this.#parts.tails, batch.writer)
       tail.lastSent = last
     }

@@ -93,7 +93,7 @@ export class Tail {
   }
 
   commit(upTo: number): void {
-    if (!(upTo >= this.committed)) assertionFailed('The committed version only rises.', { upTo })
+    if (!(upTo >= this.committed)) assertionFailed('The committed version must never decrease.', { upTo })
     this.committed = upTo
     const unread = this.#unread
     while (unread.length > 0 && unread[0]!.last <= upTo) this.#unreadCount -= unread.shift()!.starts.length

@@ -69,7 +69,8 @@ export class Tails {
 
   /** The tail of this term, which is not below the served term. */
   open(scope: number, term: number, committed: number): Tail {
-    if (scope !== this.scopeOf(scope)) assertionFailed('Slots that are together share one tail.', { scope })
+    if (scope !== this.scopeOf(scope))
+      assertionFailed('In single-primary mode, all slots share one tail.', { scope })
     this.noteServed(scope, term)
     let tail = this.byScope.get(scope)
     if (tail === undefined) this.byScope.set(scope, (tail = new Tail(scope, term, committed)))
@@ -77,7 +78,7 @@ export class Tails {
   }
 
   add(tail: Tail, writes: Writes): void {
-    if (this.byScope.get(tail.scope) !== tail) assertionFailed('Only an open tail takes writes.')
+    if (this.byScope.get(tail.scope) !== tail) assertionFailed('Only an open tail accepts writes.')
     tail.add(writes)
     this.#count(tail, tail.size)
     if (this.keyCount > this.limits.keysMax) this.#compact(tail)
@@ -117,7 +118,8 @@ export class Tails {
 
   /** Ends the tail, and leaves its keys as they are. */
   forget(tail: Tail): void {
-    if (this.byScope.get(tail.scope) !== tail) assertionFailed('A tail ends once.', { scope: tail.scope })
+    if (this.byScope.get(tail.scope) !== tail)
+      assertionFailed('A tail must complete only once.', { scope: tail.scope })
     this.byScope.delete(tail.scope)
     this.#count(tail, 0)
     if (this.byScope.size === 0 && this.keyCount !== 0) assertionFailed('Only open tails have keys.')
@@ -137,7 +139,7 @@ export class Tails {
   /** Call `rollBack` after the writes that came with this news: they may build on the keys of the former tail. */
   noteServed(scope: number, term: number): void {
     if (term <= this.servedTerms[scope]!) return
-    if (term > TERM_MAX) assertionFailed('A served term was checked before.', { scope, term })
+    if (term > TERM_MAX) assertionFailed('A term must be validated before it is served.', { scope, term })
     this.#events.onNewTerm(scope)
     this.servedTerms[scope] = term
     this.changedScopes?.add(scope)

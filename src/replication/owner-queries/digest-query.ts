@@ -201,7 +201,8 @@ export class DigestQuery {
     if (--this.#pendingCount < 0) assertionFailed('Each request of a digest query has one result.')
     if (answer === undefined) this.#failed++
     else {
-      if (this.hasHeard(answer.peerId)) assertionFailed('An owner counts once.', { peerId: answer.peerId })
+      if (this.hasHeard(answer.peerId))
+        assertionFailed('An owner must be counted only once.', { peerId: answer.peerId })
       this.answers.push(answer)
       this.#events.onAnswer(this, answer)
     }

@@ -456,7 +456,7 @@ export class ReadIndex {
 
   #conclude({ barriers }: Reading, isConfirmed: boolean): void {
     this.waiting -= barriers.length
-    if (this.waiting < 0) assertionFailed('A waiting reply ends once.')
+    if (this.waiting < 0) assertionFailed('A waiting reply must complete only once.')
     for (const barrier of barriers.splice(0)) {
       if (isConfirmed) barrier.onBatchConfirmed()
       else barrier.onReadRefused()

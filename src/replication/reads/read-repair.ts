@@ -46,7 +46,7 @@ export class ReadRepair {
     }
     queryVersions(this.#parts.peers, keys, heard, () => {
       this.count -= keys.length
-      if (this.count < 0) assertionFailed('A read repair ends once.')
+      if (this.count < 0) assertionFailed('A read repair must complete only once.')
       for (const [peerId, missed] of behind) {
         this.counters.repaired += missed.length
         this.#parts.transfers.send(peerId, missed, () => {})

@@ -295,7 +295,8 @@ export class ImportingSlots {
       this.#streams += change
       lane.streams += change
     }
-    if (this.#hotStreams < 0 || lane.streams < 0) assertionFailed('A slot stream ends once.', { isHot })
+    if (this.#hotStreams < 0 || lane.streams < 0)
+      assertionFailed('A slot stream must complete only once.', { isHot })
   }
 
   /** True: the stream sends its next request now. False: it pauses, and goes on by itself. */
@@ -327,7 +328,7 @@ export class ImportingSlots {
     this.#comparisons++
     const { peerId, slot } = wanted
     const done = (isDone: boolean): void => {
-      if (--this.#comparisons < 0) assertionFailed('A slot pull ends once.', { slot })
+      if (--this.#comparisons < 0) assertionFailed('A slot pull must complete only once.', { slot })
       this.throttle.onMoved(pull.bytes)
       this.#onDone(wanted, isDone)
       this.pump()

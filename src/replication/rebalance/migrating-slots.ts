@@ -284,7 +284,7 @@ export class MigratingSlots {
         for (let place = 0; place < from.slots.length; place++) this.#onAnswer(from, place, answer)
       },
       onEnd: (from: DigestQuery) => {
-        if (--this.#queriesUnderWay < 0) assertionFailed('A digest query ends once.')
+        if (--this.#queriesUnderWay < 0) assertionFailed('A digest query must complete only once.')
         const { retries } = this.counters
         for (const slot of from.slots) this.#onDigests(from, slot)
         if (2 * (this.counters.retries - retries) > from.slots.length)
@@ -305,7 +305,7 @@ export class MigratingSlots {
       this.#questions.set(slot, { own, agreed: new Set(), behind: [] })
       pending.markQueried(slot, query, query.add(slot, 0, roles.ownersOf(slot)))
     }
-    if (!query.isFull) assertionFailed('The count of due slots is right.', { slotsMax })
+    if (!query.isFull) assertionFailed('The count of due slots must match the queue.', { slotsMax })
     this.#queriesUnderWay++
     this.counters.queries++
     query.start(this.#parts.fingerprint())
@@ -353,7 +353,7 @@ export class MigratingSlots {
     this.#pending.turnTo(slot, EXCHANGING)
     this.#pushesUnderWay++
     const push: SlotPush = new SlotPush(exchange, transfers, peerId, slot, (isDone) => {
-      if (--this.#pushesUnderWay < 0) assertionFailed('A push ends once.', { slot })
+      if (--this.#pushesUnderWay < 0) assertionFailed('A push must complete only once.', { slot })
       const isComplete = isDone && push.refused === 0
       if (isComplete) question.agreed.add(peerId)
       if (this.#questions.get(slot) === question) {

@@ -137,7 +137,7 @@ export class PendingSlots {
    * A pull or push begins. The slot may begin anew before it has ended: the result tells whether the slot still waits for it.
    */
   exchange(slot: number): () => boolean {
-    if (this.phases[slot] !== READY) assertionFailed('A pull or push follows enough replies.', { slot })
+    if (this.phases[slot] !== READY) assertionFailed('A pull or push requires enough replies.', { slot })
     const number = ++this.#lastExchange
     this.#latestExchange[slot] = number
     this.exchanges[slot]!++
@@ -154,7 +154,7 @@ export class PendingSlots {
 
   restUntil(slot: number, dueMs: number): void {
     if (!this.has(slot)) assertionFailed('Only a pending slot pauses.', { slot })
-    if (!(dueMs < Number.POSITIVE_INFINITY)) assertionFailed('A pause ends.', { slot })
+    if (!(dueMs < Number.POSITIVE_INFINITY)) assertionFailed('A pause must be finite.', { slot })
     this.turnTo(slot, RESTING)
     this.queries[slot] = null
     this.#dueMs[slot] = dueMs

@@ -48,7 +48,8 @@ export class SlotPush {
     const nowMs = wallMs()
     space.nowMs = nowMs
     const next = writePage(space, this.slot, this.#cursor, nowMs, page)
-    if (next !== 0 && next <= this.#cursor) assertionFailed('A cursor only rises.', { slot: this.slot, next })
+    if (next !== 0 && next <= this.#cursor)
+      assertionFailed('A cursor must only advance.', { slot: this.slot, next })
     this.#cursor = next
     if (page.length === 0) return this.#done(true)
     counters.pages++
@@ -175,7 +176,8 @@ export class PushQueue {
     if (next === undefined) return
     this.#awaitedUnderWay++
     this.#push(next, (isDone) => {
-      if (--this.#awaitedUnderWay < 0) assertionFailed('An awaited push ends once.', { slot: next.slot })
+      if (--this.#awaitedUnderWay < 0)
+        assertionFailed('An awaited push must complete only once.', { slot: next.slot })
       next.done(isDone)
       this.#bringNext()
     })
@@ -188,7 +190,8 @@ export class PushQueue {
       this.#underWay++
       this.counters.pushes++
       this.#push(push, (isDone) => {
-        if (--this.#underWay < 0) assertionFailed('A queued push ends once.', { slot: push.slot })
+        if (--this.#underWay < 0)
+          assertionFailed('A queued push must complete only once.', { slot: push.slot })
         if (!isDone) this.counters.pushesFailed++
         this.#pump()
       })

@@ -412,7 +412,7 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   onEnd(query: DigestQuery): void {
-    if (!this.#queries.delete(query)) assertionFailed('A digest query ends once.')
+    if (!this.#queries.delete(query)) assertionFailed('A digest query must complete only once.')
     const { phases, queries } = this.#pending
     const nowMs = this.#parts.clock.monotonicMs()
     for (let place = 0; place < query.slots.length; place++) {
@@ -500,7 +500,8 @@ export class SlotRecovery implements DigestQueryEvents {
     if (!mayGoOn) return false
     const replies = this.#pending.queries[slot]!.countOf(this.#pending.places[slot]!, OWNED)
     const peers = this.#parts.roles.peersOf(slot).length
-    if (2 * replies < peers) assertionFailed('A recovery hears a majority.', { slot, replies, peers })
+    if (2 * replies < peers)
+      assertionFailed('A recovery requires replies from a majority.', { slot, replies, peers })
     this.#parts.claims.inform(slot)
     return true
   }
@@ -554,7 +555,7 @@ export class SlotRecovery implements DigestQueryEvents {
       if (query.isFull) break
       this.#addToQuery(slot, query, nowMs)
     }
-    if (!query.isFull) assertionFailed('The count of due slots is right.', { slotsMax })
+    if (!query.isFull) assertionFailed('The count of due slots must match the queue.', { slotsMax })
     this.#queries.add(query)
     this.counters.queries++
     query.start(this.#parts.fingerprint(), nowMs)
@@ -726,7 +727,7 @@ export class SlotRecovery implements DigestQueryEvents {
     const done = (isDone: boolean): void => {
       if (!isDone) this.counters.exchangesFailed++
       if (isNeeded()) this.#onExchanged(slot, answer, isDone, onDone)
-      if (--this.#exchangesUnderWay < 0) assertionFailed('A pull or push ends once.', { slot })
+      if (--this.#exchangesUnderWay < 0) assertionFailed('A pull or push must complete only once.', { slot })
       this.#pump()
     }
     return { isNeeded, done }

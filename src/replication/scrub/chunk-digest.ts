@@ -277,7 +277,7 @@ export class ChunkDigester {
   }
 
   #addBytes(bytes: Buffer, start: number, end: number): void {
-    if (!(start <= end && end <= bytes.length)) throw new RangeError('an element lies outside its buffer')
+    if (!(start <= end && end <= bytes.length)) throw new RangeError('an element is outside its buffer')
     const from = Math.min(end, start + this.#offset)
     const to = Math.min(end, from + CHUNK_BYTES)
     this.#element.u32(end - start)

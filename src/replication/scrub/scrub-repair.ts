@@ -76,7 +76,7 @@ export class ScrubRepair {
         return done(this.#install(name, ref, outcome.body, allowance))
       if (attempt < FETCH_ATTEMPTS_MAX)
         return this.replacePrimary(name, sourceId, allowance, done, attempt + 1)
-      done({ refusal: 'the key is written all the time: repeat the repair during CLIENT PAUSE WRITE' })
+      done({ refusal: 'the key is being written continuously: repeat the repair during CLIENT PAUSE WRITE' })
     }
     batches.flush()
     peers.request(sourceId, verbs.scrubValue, [], body.bytes, FETCH_DEADLINE_MS, onOutcome, 0, body.length)
@@ -86,11 +86,11 @@ export class ScrubRepair {
     const { effects, node, space } = this.#context
     const { database, key } = name
     if (allowance.keys <= 0 || allowance.bytes <= 0)
-      return { refusal: 'this run has saved as many values as it may: repeat the repair' }
+      return { refusal: 'this run has reached its limit of saved values: repeat the repair' }
     const losingBytes = space.entries.bytesOf(losingRef)
     const maxmemory = node.config.number('maxmemory')
     if (maxmemory !== 0 && space.usedBytes() + losingBytes > maxmemory)
-      return { refusal: 'there is no room to save its value: raise maxmemory' }
+      return { refusal: 'there is not enough memory to save its value: raise maxmemory' }
     const savedAs = savedKeyOf(space, name, space.entries.versionOf(losingRef))
     const payload = dumpOf(space, losingRef)
     if (savedAs === undefined || payload === undefined || entry.length + payload.length > carriedBytesMax)

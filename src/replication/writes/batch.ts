@@ -116,7 +116,8 @@ export class Batch {
 
   #judge(): void {
     const peers = this.group.peerIds.length
-    if (this.#acks + this.#nays > peers) assertionFailed('Each peer counts once for a batch.', { peers })
+    if (this.#acks + this.#nays > peers)
+      assertionFailed('A peer must be counted only once per batch.', { peers })
     if (this.onAllReplies !== null && this.hasAllReplies) this.onAllReplies(this.#acks)
     if (this.#acks >= this.group.acksForQuorum && this.isLogged) this.#confirm('quorum')
     else if (!this.mayBeConfirmed) this.#markUnconfirmed('quorum')
@@ -128,7 +129,7 @@ export class Batch {
     const copies = this.#acks + 1
     const owners = this.group.peerIds.length + 1
     if (level === 'all' ? copies < owners : 2 * copies <= owners)
-      assertionFailed('A write is confirmed only when enough owners hold it.', { level, copies, owners })
+      assertionFailed('A write is committed only when enough owners hold it.', { level, copies, owners })
     for (const barrier of this.#take(level)) barrier.onBatchConfirmed()
   }
 

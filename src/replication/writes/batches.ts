@@ -339,7 +339,7 @@ export class Batches {
       lane.next = 0
     }
     if (lane.batches.length + lane.late.size === 0 ? lane.bytes !== 0 : lane.bytes < 0)
-      assertionFailed('The unconfirmed bytes are those of the batches in flight.', { bytes: lane.bytes })
+      assertionFailed('The uncommitted byte count must match the batches in flight.', { bytes: lane.bytes })
     this.holders?.onAcknowledged(peerId, upTo)
     this.#dropFinished()
   }
@@ -406,7 +406,8 @@ export class Batches {
   }
 
   #send(group: Group, batch: Batch, nowMs: number): void {
-    if (batch.number <= this.#lastSent) assertionFailed('Batch numbers rise.', { number: batch.number })
+    if (batch.number <= this.#lastSent)
+      assertionFailed('Batch numbers must increase.', { number: batch.number })
     if (batch.group !== group) assertionFailed('A batch goes to the owners for which it was opened.')
     this.#lastSent = batch.number
     batch.sentMs = nowMs

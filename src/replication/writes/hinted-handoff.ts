@@ -274,7 +274,7 @@ export class Hints {
     if (result.isDone) this.#onReplayed(absence, portion, result.refused)
     else this.#keep(absence, portion)
     if (absence.names.size === 0 ? absence.bytes !== 0 : absence.bytes <= 0)
-      assertionFailed('The bytes of an owner are those of its hints.', { bytes: absence.bytes })
+      assertionFailed("An owner's byte count must match its hints.", { bytes: absence.bytes })
     if (result.isDone) this.#replay(absence)
   }
 

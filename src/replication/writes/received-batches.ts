@@ -75,7 +75,7 @@ export class ReceivedBatches {
   /** One effect of the batch no longer waits. */
   endWait(batch: number): void {
     const left = (this.#waiting.get(batch) ?? 0) - 1
-    if (left < 0) assertionFailed('The wait of an effect ends only once.', { batch })
+    if (left < 0) assertionFailed('A waiting effect must be resolved only once.', { batch })
     if (left === 0) this.#waiting.delete(batch)
     else this.#waiting.set(batch, left)
   }

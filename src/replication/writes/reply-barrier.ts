@@ -45,7 +45,7 @@ export class Barrier {
   /** Makes a barrier that was confirmed ready for the next turn. */
   reset(): void {
     if (this.#waitingFor !== 0 || this.#hasFailures)
-      assertionFailed('Only a confirmed barrier is used again.')
+      assertionFailed('Only a committed barrier may be reused.')
     this.isAwaited = true
     this.deadlineMs = undefined
     this.#forAll = null
@@ -72,7 +72,7 @@ export class Barrier {
   }
 
   expectOneMore(): void {
-    if (this.#isSealed && this.#waitingFor === 0) assertionFailed('A barrier ends only once.')
+    if (this.#isSealed && this.#waitingFor === 0) assertionFailed('A barrier must complete only once.')
     this.#waitingFor++
   }
 

@@ -114,7 +114,7 @@ export class UnconfirmedWrites {
   }
 
   #end(pending: Unconfirmed): void {
-    if (!this.#unconfirmed.delete(pending)) assertionFailed('An unconfirmed write ends only once.')
+    if (!this.#unconfirmed.delete(pending)) assertionFailed('An uncommitted write must complete only once.')
     this.size -= pending.writes.length
   }
 }

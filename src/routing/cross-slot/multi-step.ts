@@ -15,7 +15,7 @@ import { SOURCES } from '../internal-commands/internal-commands.ts'
 import { bringAll, type GatherParts } from '../scatter/gather-and-run.ts'
 import type { ScratchKey } from '../scatter/scratch-store.ts'
 
-const UNCONFIRMED_SOURCE = 'TRYAGAIN a source value is not confirmed by enough owners: nothing was written'
+const UNCONFIRMED_SOURCE = 'TRYAGAIN a source value is not acknowledged by enough owners: nothing was written'
 
 export class MultiStepRequest {
   readonly row: CommandRow

@@ -30,7 +30,7 @@ const RENAMED_FROM: readonly KeyEvent[] = [{ eventClass: NOTIFY_GENERIC, name: '
 const RENAMED_TO: readonly KeyEvent[] = [{ eventClass: NOTIFY_GENERIC, name: 'rename_to' }]
 const KEPT = Buffer.from(':0\r\n', 'latin1')
 export const AT_BOTH =
-  'TIMEOUT copied to the new key, but the removal of the old key is not confirmed: both may exist'
+  'TIMEOUT copied to the new key, but the removal of the old key is not committed: both may exist'
 
 export class RenamedKey {
   readonly #parts: GatherParts

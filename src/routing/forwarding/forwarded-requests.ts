@@ -198,7 +198,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 
   #reset(): void {
-    if (!this.isReusable) assertionFailed('A frame is over before the next one takes its place.')
+    if (!this.isReusable) assertionFailed('A frame must complete before the next one replaces it.')
     if (this.#isHeld) this.#barrier.reset()
     this.#isOver = this.#isHeld = this.#isSentEarly = false
     this.#sharedBatch = this.#writeCount = 0
@@ -237,7 +237,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   /** Sends the replies before the writes are confirmed; the outcome follows under `number`. `send` copies the bytes. */
   replyEarly(number: number, send: (body: Buffer, length: number) => void): void {
     if (this.#isSentEarly || this.#isOver) assertionFailed('A frame gets its replies only once.', { number })
-    if (this.#sharedBatch === 0) assertionFailed('Early replies name the batch that confirms them.')
+    if (this.#sharedBatch === 0) assertionFailed('Early replies identify the batch that commits them.')
     this.#isSentEarly = true
     answer.clear()
     writeEarly(this.#sharedBatch, number, answer)

@@ -70,7 +70,7 @@ export class InDoubtFrames {
     parts.handlers.bind('last-taken', (from, { correlation, fields }) => {
       const [primaryId, birth] = fields as [string, number]
       const report = this.#reports.get(primaryId)
-      if (report?.hasEnded === false) return from.fail(correlation, 'the process may still run')
+      if (report?.hasEnded === false) return from.fail(correlation, 'the process may still be running')
       from.answer(correlation, [report?.birth === birth ? lastTakenOf(report, from.peer) : 0])
     })
   }

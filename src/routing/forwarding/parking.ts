@@ -158,7 +158,8 @@ export class Parking {
   forget(session: Session): void {
     this.#bytes -= this.#bySession.get(session)?.bytes ?? 0
     this.#bySession.delete(session)
-    if (this.count === 0 && this.#bytes !== 0) assertionFailed('Only parked requests count as bytes.')
+    if (this.count === 0 && this.#bytes !== 0)
+      assertionFailed('The parked byte count must match the parked requests.')
   }
 
   /** These slots are recovered or have another primary: resume their requests. */

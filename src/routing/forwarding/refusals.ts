@@ -15,8 +15,8 @@ export const DOWN = 'CLUSTERDOWN The cluster is down'
 export const NOT_SERVED = 'CLUSTERDOWN Hash slot not served'
 export const NO_MESH = 'CLUSTERDOWN this node has just started and has not found its mesh yet'
 export const OTHER_MESH =
-  'CLUSTERDOWN this node has founded a second mesh beside an older one: run hypercache status'
-export const UNREACHABLE = errorReply('CLUSTERDOWN the primary of the slot does not answer')
+  'CLUSTERDOWN this node has bootstrapped a second mesh alongside an older one: run hypercache status'
+export const UNREACHABLE = errorReply('CLUSTERDOWN the primary of the slot does not respond')
 
 export const ONE_PRIMARY_CURE = 'run hypercache placement together'
 export const ONE_SLOT_CURE = `give the keys a common {tag} or a key-groups rule, or ${ONE_PRIMARY_CURE}`
@@ -33,15 +33,16 @@ export function crossSlot(keys: readonly Buffer[]): string {
 }
 
 export function allNodes(name: string): string {
-  return `CROSSSLOT ${name} concerns the keys of all nodes, so it cannot be part of a transaction: send it alone, or ${ONE_PRIMARY_CURE}`
+  return `CROSSSLOT ${name} affects the keys of all nodes, so it cannot be part of a transaction: send it alone, or ${ONE_PRIMARY_CURE}`
 }
 
-export const TOO_MANY_WAITING = 'TRYAGAIN too many requests wait for slot recovery: nothing was run'
-export const OVERLOADED = 'TRYAGAIN too many requests wait for the primary of the slot: nothing was run'
+export const TOO_MANY_WAITING = 'TRYAGAIN too many requests are waiting for slot recovery: nothing was run'
+export const OVERLOADED =
+  'TRYAGAIN too many requests are waiting for the primary of the slot: nothing was run'
 export const OVERLOADED_REPLY = errorReply(OVERLOADED)
 export const FLUSH_LATE = errorReply('TRYAGAIN the flush has waited too long: nothing was run')
 /** The command may have read an outdated value, and has changed nothing. */
-export const STALE = errorReply('TRYAGAIN the slot changed hands: nothing was changed')
+export const STALE = errorReply('TRYAGAIN the slot moved to another primary: nothing was changed')
 
 /** The request was sent to the primary, and no reply came. */
 export const OUTCOME_OPEN = errorReply(
@@ -49,11 +50,11 @@ export const OUTCOME_OPEN = errorReply(
 )
 /** A read that may have ended its primary gets no chance to end the next one. */
 export const NOT_REPEATED =
-  'TIMEOUT no reply from the primary of the slot: this read may have ended that node, so no other node runs it'
+  'TIMEOUT no reply from the primary of the slot: this read may have crashed that node, so it is not retried on another node'
 export const NOT_REPEATED_REPLY = errorReply(NOT_REPEATED)
 /** The primary has run the write, but too few other owners have confirmed it. */
 export const UNCONFIRMED = errorReply(
-  'TIMEOUT the write was run but not confirmed by enough owners in time: its outcome is unknown',
+  'TIMEOUT the write was run but not acknowledged by enough owners in time: its outcome is unknown',
 )
 
 /** A peer has sent a reply that cannot be joined with those of the other parts. */

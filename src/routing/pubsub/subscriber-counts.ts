@@ -94,7 +94,7 @@ export class SubscriberCounts {
       const peer = this.#linked.get(from.peer.id)
       const isTaken = peer !== undefined && this.#take(peer, fields as boolean[], body)
       if (isTaken) from.answer(correlation, [])
-      else from.fail(correlation, 'the counts are malformed, or their link has ended')
+      else from.fail(correlation, 'the counts are malformed, or their link has closed')
     })
   }
 

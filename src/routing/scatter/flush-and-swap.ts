@@ -45,7 +45,8 @@ const LATE_MS = DEADLINE_MS + 1000
 /** A node that was busy for longer than a permit lasts is asked again. */
 const FLUSH_ATTEMPTS_MAX = 3
 const DECIDING_SLOT = 0
-const OPEN = 'TIMEOUT the request was run but not confirmed by enough owners in time: its outcome is unknown'
+const OPEN =
+  'TIMEOUT the request was run but not acknowledged by enough owners in time: its outcome is unknown'
 
 /** Asks one peer; `callback` gets the version of its reply, or 0. */
 type Send = (peerId: string, callback: (version: number) => void) => void

@@ -267,7 +267,7 @@ export class Arena {
 
   /** The data of a live cell looks like the ref of a free one once in 2^19 times. Only the list of free cells can tell the difference. */
   #assertLive(ref: number, page: number): void {
-    if (this.#pageClass[page] === NO_CLASS) assertionFailed('A freed cell lies in a page of cells.', { ref })
+    if (this.#pageClass[page] === NO_CLASS) assertionFailed('A freed cell must be in a cell page.', { ref })
     for (let free = this.#pageFree[page]!; free !== 0; free = this.#nextFree(free))
       if (free === ref) assertionFailed('A cell is freed only once.', { ref })
   }

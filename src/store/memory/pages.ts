@@ -90,7 +90,8 @@ export class Pages {
     let page = count === 1 ? this.#state.indexOf(FREE, this.#firstFree) : this.#findRun(count)
     if (page === -1) page = this.#addNext()
     if (page === this.#firstFree || count === 1) this.#firstFree = page + count
-    if (this.#state[page + count - 1] !== FREE) assertionFailed('Only free pages are taken.', { page, count })
+    if (this.#state[page + count - 1] !== FREE)
+      assertionFailed('Only free pages are allocated.', { page, count })
     this.#state.fill(TAKEN, page, page + count)
     this.takenCount += count
     const segment = Math.floor(page / this.#pagesEach)
@@ -182,7 +183,7 @@ export class Pages {
       else this.#free(segment)
     }
     if (this.takenCount !== 0)
-      assertionFailed('Each taken page lies in a segment.', { left: this.takenCount })
+      assertionFailed('Each allocated page must be in a segment.', { left: this.takenCount })
   }
 
   #isEmpty(segment: number): boolean {

@@ -221,7 +221,7 @@ export class RankedTree {
     }
     this.position = node === 0 ? -1 : this.#below(node, nodes.count(node, 0), ownCut) - 1
     if (this.position < 0 || nodes.ref(node, this.position) !== ref) {
-      throw new Error('ranked tree: an element is not where its score and name say')
+      throw new Error('ranked tree: an element is not at the position given by its score and name')
     }
     return node
   }

@@ -20,7 +20,7 @@ app.kubernetes.io/name: {{ .Chart.Name }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
-{{/* The pods of jobs lack the last label, so no service and no disruption budget takes them for nodes. */}}
+{{/* The pods of jobs lack the last label, so no service and no disruption budget mistakes them for nodes. */}}
 {{- define "hypercache.nodeLabels" -}}
 {{ include "hypercache.labels" . }}
 app.kubernetes.io/component: node
@@ -33,7 +33,7 @@ labels:
   {{- include "hypercache.labels" . | nindent 2 }}
 {{- end }}
 
-{{/* What the pods of nodes and jobs have in common. */}}
+{{/* Settings shared by node pods and job pods. */}}
 {{- define "hypercache.pod" -}}
 # Their variables would begin with HYPERCACHE_, like directives.
 enableServiceLinks: false
@@ -46,7 +46,7 @@ securityContext: {{ toJson .Values.podSecurityContext }}
 {{- end }}
 {{- end }}
 
-{{/* What their containers have in common. It ends with the variables, so that a container can add more. */}}
+{{/* Settings shared by their containers. It ends with the variables, so that a container can add more. */}}
 {{- define "hypercache.container" -}}
 image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
@@ -92,7 +92,7 @@ the first installation too, when there may be none yet. 288 is the mode 0440.
       {{- end }}
 {{- end }}
 
-{{/* The pod of a job. Takes root, the name of its script, and perhaps a claim. */}}
+{{/* The pod of a job. Takes root, the name of its script, and optionally a volume claim. */}}
 {{- define "hypercache.job" -}}
 metadata:
   labels:

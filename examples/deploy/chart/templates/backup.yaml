@@ -1,8 +1,8 @@
 {{- define "hypercache.backup" -}}
 cd /backup
-# A job that was killed has left these.
+# Left over from a killed job.
 rm -f $name.*.part
-# A point-in-time snapshot. If it fails, the script ends here: the older files stay, and Kubernetes repeats the job.
+# A point-in-time snapshot. If it fails, the script ends here: the older files stay, and Kubernetes retries the job.
 hypercache export $name.$(date -u +%Y%m%dT%H%M%SZ).rdb --host $name
 ls $name.*Z.rdb | head -n -{{ .Values.backup.keep }} | xargs rm -fv
 {{- end }}

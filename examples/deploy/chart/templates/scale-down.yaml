@@ -1,11 +1,11 @@
 {{- define "hypercache.scale-down" -}}
 replicas={{ .Values.replicas }}
-# An upgrade without surplus pods must go on while the mesh is down, because it may be the cure. Two of them may be missing.
+# An upgrade without surplus pods must proceed while the mesh is down, because it may be the fix. Two of them may be missing.
 getent hosts $(seq -f $name-%g.$name-peers $replicas $((replicas + 2))) | grep . || exit 0
 host=$name-0.$name-peers
 members=$(hypercache members --host $host)
 for number in $(echo "$members" | sed -En "s/^$name-([0-9]+) .*/\1/p" | sort -rn); do
-  # Kubernetes would start a node again that stops.
+  # Kubernetes would restart a node that stops.
   [ $number -lt $replicas ] || hypercache drain $name-$number --keep-running --host $host
 done
 {{- end -}}

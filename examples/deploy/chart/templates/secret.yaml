@@ -14,7 +14,7 @@ metadata:
   {{- include "hypercache.metadata" $ | nindent 2 }}
   # It outlives the release, as the volumes do.
   annotations: { helm.sh/resource-policy: keep }
-# "helm template" makes new values each time, which would lock out all clients. So Kubernetes must refuse them: set existingSecret.
+# "helm template" generates new values each time, which would lock out all clients. So Kubernetes must refuse them: set existingSecret.
 immutable: true
 data:
   {{- range $keys }}

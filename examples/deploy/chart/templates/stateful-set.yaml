@@ -48,7 +48,7 @@ spec:
         - topologyKey: {{ $key }}
           maxSkew: 1
           whenUnsatisfiable: {{ $rule }}
-          # A machine that takes no such pod, as one of the control plane, does not count.
+          # Ignore machines that cannot schedule this pod, such as control plane nodes.
           nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels:

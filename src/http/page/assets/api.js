@@ -38,7 +38,7 @@ async function* read(path, { body, token, headers, signal }) {
     },
     cache: 'no-store',
     signal,
-  }).catch(() => Promise.reject(new Error('The node does not answer')))
+  }).catch(() => Promise.reject(new Error('The node does not respond')))
   if (!response.ok) {
     const { error = `HTTP status ${response.status}` } = await response.json().catch(() => ({}))
     throw Object.assign(new Error(error), { status: response.status })

@@ -13,7 +13,7 @@ const CONFIRMED = {
   FLUSHALL: 'This deletes all keys of all databases, on all nodes.',
   FLUSHDB: 'This deletes all keys of this database, on all nodes.',
   SHUTDOWN: 'This stops the node that serves the page.',
-  KEYS: 'Other clients wait until this has visited every key. The view Keys searches without that.',
+  KEYS: 'Other clients are blocked until this has scanned every key. The Keys view searches without blocking.',
 }
 
 const input = byId('line')
@@ -38,7 +38,7 @@ function showHint() {
   const text = typed()
   const [command, names] = [commandOf(text), matchesOf(text).map(({ name }) => name)]
   const some = names.slice(0, MATCHES_SHOWN).join(', ') + (names.length > MATCHES_SHOWN ? ', …' : '')
-  const start = 'Tab completes a command, and the arrow keys bring back earlier lines. HELP SET explains SET.'
+  const start = 'Tab completes a command, and the arrow keys recall earlier lines. HELP SET explains SET.'
   setText(byId('hint'), text === '' ? start : command ? helpOf(command) : some)
 }
 
@@ -78,9 +78,7 @@ async function replyTo(words) {
     const found = matchesOf(words.slice(1).join(' ').toUpperCase())
     const exact = found.find((command) => command.name === words.slice(1).join(' ').toUpperCase())
     return [
-      exact
-        ? helpOf(exact)
-        : `${found.map((command) => command.name).join(', ') || 'No command has this name.'}\n`,
+      exact ? helpOf(exact) : `${found.map((command) => command.name).join(', ') || 'Unknown command.'}\n`,
     ]
   }
   if (name !== 'SELECT' || words.length !== 2) return runAll(database, [words])

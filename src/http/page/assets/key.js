@@ -38,13 +38,13 @@ export function showKey(database, key, { cursors = [], onDeleted, takesFocus = f
   // Each part appears when it arrives: the owners matter most when the value cannot be read.
   const parts = [describeValue, describeOwners].map((describe) => {
     // A later key removes the placeholder, so a late answer changes nothing.
-    const placeholder = make('p', { className: 'muted waiting' }, 'Asking…')
+    const placeholder = make('p', { className: 'muted waiting' }, 'Loading…')
     describe(view)
       .catch((error) => [errorOf(error)])
       .then((elements) => placeholder.replaceWith(...elements))
     return placeholder
   })
-  const title = make('h3', { id: 'key-name', tabIndex: -1 }, readable(key) || '(the empty name)')
+  const title = make('h3', { id: 'key-name', tabIndex: -1 }, readable(key) || '(empty name)')
   byId('found').replaceChildren(title, ...parts)
   if (takesFocus) title.focus()
 }
@@ -178,7 +178,7 @@ async function describeGroups({ on }) {
 }
 
 function copyText(copy) {
-  if (copy === null) return 'no answer'
+  if (copy === null) return 'no response'
   if (copy.state === 'absent') return 'no copy'
   return `${copy.state === 'deleted' ? 'deleted' : 'written'} ${time(copy.writtenAtMs)}`
 }
@@ -187,7 +187,7 @@ async function describeOwners({ database, key }) {
   const title = make('h4', {}, 'Copies')
   const query = key.replace(/[^\w:.-]/g, (byte) => `%${byte.charCodeAt(0).toString(16).padStart(2, '0')}`)
   if (query.length > QUERY_LENGTH_MAX)
-    return [title, make('p', {}, 'The name is too long to ask the owners for it.')]
+    return [title, make('p', {}, 'The name is too long to look up its owners.')]
   const { slot, summary, owners } = await request(`dist/owners?database=${database}&key=${query}`)
   const rows = owners.map(({ name, role, copy }) =>
     make(

@@ -125,7 +125,7 @@ function list(own, key, typeName) {
     showCount()
   }
   const open = () => showKey(database, key, { onDeleted, takesFocus: true })
-  const name = button(readable(key, 80) || '(the empty name)', open, { className: 'link' })
+  const name = button(readable(key, 80) || '(empty name)', open, { className: 'link' })
   const item = make('li', {}, name, make('span', { className: 'muted' }, TYPES[typeName]?.name ?? typeName))
   insertSorted(items, item, key)
   showCount()

@@ -107,10 +107,10 @@ function showLost(error) {
     make(
       'b',
       {},
-      error?.status ? `The node says: ${sentence(error.message)}` : 'The connection to the node is lost.',
+      error?.status ? `The node reports: ${sentence(error.message)}` : 'The connection to the node is lost.',
     ),
-    ' The page keeps trying.',
-    latest ? ` What you see is from ${time(latest.atMs)}.` : '',
+    ' Retrying.',
+    latest ? ` Showing data from ${time(latest.atMs)}.` : '',
     others.length > 0 ? ' Or open another node:' : '',
     ...others.slice(0, 3).map(linkTo),
   )

@@ -23,5 +23,5 @@ export async function refresh() {
     address,
     name,
   }))
-  showTable(byId('slow'), rows, COLUMNS, 'No request has been slow.')
+  showTable(byId('slow'), rows, COLUMNS, 'No slow requests.')
 }

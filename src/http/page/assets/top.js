@@ -14,7 +14,7 @@ const withId = (row) => ({ id: `${row.database} ${row.keyBytes} ${row.key}`, ...
 
 /** The report has only the beginning of a long name. A search finds the whole one. */
 function linkTo({ database, key, keyBytes }) {
-  const text = (readable(key, 60) || '(the empty name)') + (database === 0 ? '' : ` (database ${database})`)
+  const text = (readable(key, 60) || '(empty name)') + (database === 0 ? '' : ` (database ${database})`)
   const run = () => {
     byId('database').value = database
     if (key.length === keyBytes) openKey(database, key)
@@ -26,8 +26,8 @@ function linkTo({ database, key, keyBytes }) {
 const HOT = {
   Key: linkTo,
   Command: ({ command }) => command.toUpperCase().replace('|', ' '),
-  'Calls a second ': ({ callsPerSecond }) => number(Math.ceil(callsPerSecond)),
-  'Slow time ': ({ slowMsPerSecond: ms }) => (ms < 1 ? NONE : `${number(Math.round(ms))} ms a second`),
+  'Calls per second ': ({ callsPerSecond }) => number(Math.ceil(callsPerSecond)),
+  'Slow time ': ({ slowMsPerSecond: ms }) => (ms < 1 ? NONE : `${number(Math.round(ms))} ms per second`),
 }
 const LARGEST = {
   Key: linkTo,
@@ -43,11 +43,11 @@ export async function refresh() {
   const source = isWalking ? `${visited} so far` : `all ${counted(keyCount, 'key')}`
   const notes = [
     ...(keysVisited > 0 ? [`The sizes come from ${source}.`] : []),
-    ...silent.map((name) => `${name} has not answered.`),
+    ...silent.map((name) => `${name} has not responded.`),
   ]
   const emptyText = isWalking || silent.length > 0 ? 'No key has been measured yet.' : 'There are no keys.'
   setText(byId('top-note'), notes.join(' '))
-  showTable(byId('hot'), hot.slice(0, ROWS).map(withId), HOT, 'No key is used often or slowly.')
+  showTable(byId('hot'), hot.slice(0, ROWS).map(withId), HOT, 'No hot or slow keys.')
   showTable(byId('largest'), largest.slice(0, ROWS).map(withId), LARGEST, emptyText)
   const columns = {
     Prefix: ({ prefix }) =>

@@ -44,7 +44,7 @@ function totalsOf({ atMs, nodes, keys, opsPerSecond, replicationFactor }) {
       of: ({ hits, misses }) => hits / (hits + misses),
       limit: 1,
     },
-    { id: 'Operations', value: number(opsPerSecond), note: 'a second', of: (point) => point.operations },
+    { id: 'Operations', value: number(opsPerSecond), note: 'per second', of: (point) => point.operations },
     {
       id: 'Latency',
       value: p99 ? milliseconds(p99) : NONE,

@@ -5,7 +5,7 @@
 import { pairsOf } from './bytes.js'
 
 export const TEXT_PAGE_BYTES = 4096
-const CHANGED = 'somebody has changed the key meanwhile: close this dialog, and look at it again'
+const CHANGED = 'the key was modified concurrently: close this dialog and reload the key'
 
 /** No command changes an element of a list only if it is still the one that the page shows. */
 const IN_LIST = `if redis.call('LINDEX', KEYS[1], ARGV[1]) ~= ARGV[2] then return false end
