@@ -4,6 +4,8 @@
  *
  * Other folders import from this file only. The library has no notion of keys, commands or the cache.
  */
+/// <reference types="node" preserve="true" />
+/// <reference lib="esnext.disposable" preserve="true" />
 export { compareAges } from './agreement/ages.ts'
 export { LeaderHandover } from './agreement/agreement.ts'
 export type { AgreementConfig } from './agreement/config.ts'

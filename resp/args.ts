@@ -152,7 +152,3 @@ export class Args {
 }
 
 const lineEnd: Buffer = Buffer.from('\r\n', 'latin1')
-
-// V8 compiles a field that has never changed as a constant. The first request that arrives in two pieces would then discard the
-// optimised code of all commands, perhaps after hours. So the fields change once now.
-new Args().swapOffsets(new Args())

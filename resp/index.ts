@@ -5,7 +5,6 @@
  * or the mesh.
  */
 
-export { type AcceptedHandle, acceptFrom } from './accepting.ts'
 export { Args } from './args.ts'
 export { copyBytes, IS_BIG_ENDIAN, moveBytes, viewOf, withView, wordAt } from './bytes.ts'
 export type { Argument, ByteRange, CallOptions, ConnectOptions, EncodedRequests, Reply } from './client.ts'
@@ -48,9 +47,9 @@ export { RequestScan } from './request-scan.ts'
 export type { RunningServer, ServerLimits, ServerOptions } from './server.ts'
 export { defaultServerLimits, startServer } from './server.ts'
 export { SlabPool, slabBytes, slabsForClients } from './slab-pool.ts'
+export { NO_DESCRIPTOR, type SocketIo, standardSocketIo } from './socket-io.ts'
 export { type ClientOutlet, type SocketEvents, SocketOutlet } from './socket-outlet.ts'
 export { SocketWriter } from './socket-writer.ts'
 export { Spares } from './spares.ts'
 export { isTlsHello, type TlsClient, TlsOutlet } from './tls-outlet.ts'
-export { encryptsAtOnce, readInto } from './tls-shortcuts.ts'
 export { TurnQueue } from './turn-queue.ts'

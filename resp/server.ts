@@ -8,13 +8,13 @@
 
 import { Buffer } from 'node:buffer'
 import net from 'node:net'
-import { acceptFrom } from './accepting.ts'
 import { Args } from './args.ts'
 import { withView } from './bytes.ts'
 import { type CloseReason, Connection, type ConnectionContext, type Conversation } from './connection.ts'
 import { type ConnectionLimits, type ConnectionStats, defaultConnectionLimits } from './limits.ts'
 import { RequestScan } from './request-scan.ts'
 import { slabsForClients } from './slab-pool.ts'
+import { type SocketIo, standardSocketIo } from './socket-io.ts'
 import { type ClientOutlet, type SocketEvents, SocketOutlet } from './socket-outlet.ts'
 import { isTlsHello, type TlsClient, TlsOutlet } from './tls-outlet.ts'
 import { TurnQueue } from './turn-queue.ts'
@@ -37,6 +37,7 @@ export interface ServerOptions {
   limits: ServerLimits
   stats: ConnectionStats
   clock: { nowMs(): number }
+  socketIo?: SocketIo
   onConnection(connection: Connection): Conversation
   /** The id of a new connection, if other listeners give ids too. */
   nextId?(): number
@@ -86,6 +87,7 @@ class Listener implements RunningServer {
   port: number
   readonly connections: Map<number, Connection>
   readonly #options: ServerOptions
+  readonly #io: SocketIo
   readonly #context: ConnectionContext
   readonly #turns: TurnQueue<Connection>
   readonly #outlets: Set<ClientOutlet>
@@ -107,6 +109,7 @@ class Listener implements RunningServer {
     this.port = options.port
     this.connections = new Map()
     this.#options = options
+    this.#io = options.socketIo ?? standardSocketIo
     const { guard = (run) => run } = options
     const onImmediate = guard(() => this.#onImmediate())
     const onMoment = guard(() => this.#turns.onMoment())
@@ -155,7 +158,9 @@ class Listener implements RunningServer {
 
   async listen(): Promise<void> {
     for (const host of this.#options.hosts) {
-      const server = net.createServer()
+      const server = net.createServer({ allowHalfOpen: true }, (socket) =>
+        this.#onAccepted(new SocketOutlet(socket, this.#io, this.#chunk, this.#events)),
+      )
       await new Promise<void>((resolve, reject) => {
         server.once('error', reject)
         server.listen({ host, port: this.port, backlog: this.#options.limits.backlogMax }, () => {
@@ -163,7 +168,6 @@ class Listener implements RunningServer {
           resolve()
         })
       })
-      acceptFrom(server, (handle) => this.#onAccepted(new SocketOutlet(handle, this.#chunk, this.#events)))
       server.on('error', (error) => {
         this.#options.onError?.('accept', error)
       })
@@ -173,7 +177,7 @@ class Listener implements RunningServer {
   }
 
   adopt(client: TlsClient): void {
-    this.#onAccepted(new TlsOutlet(client, this.#chunk, this.#events))
+    this.#onAccepted(new TlsOutlet(client, this.#io, this.#chunk, this.#events))
   }
 
   flush(): void {

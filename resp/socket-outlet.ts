@@ -1,14 +1,11 @@
 /**
- * Socket outlet [Adapter]: the socket of one client, as its connection uses it: write, pause and resume reading, close.
- *
- * All sockets read into one buffer, instead of 64 KiB of new memory per read. With redis-benchmark at pipeline 1, collecting that
- * memory took a sixth of all CPU time.
+ * Adapts a client's TCP socket to the interface that its connection uses: write, pause and resume reading, close.
  */
 
 import type { Buffer } from 'node:buffer'
-import net from 'node:net'
-import type { AcceptedHandle } from './accepting.ts'
+import type net from 'node:net'
 import type { Connection, Outlet } from './connection.ts'
+import type { SocketIo } from './socket-io.ts'
 import { SocketWriter } from './socket-writer.ts'
 
 const pieceBytes = 4 * 1024 * 1024
@@ -44,23 +41,15 @@ export class SocketOutlet implements ClientOutlet {
   #remote: string
   #local: string
 
-  constructor(handle: AcceptedHandle, chunk: Buffer, events: SocketEvents) {
-    const onread = {
-      buffer: chunk,
-      callback: (length: number): boolean => {
-        events.onRead(this, chunk, length)
-        return true
-      },
-    }
-    const options = { handle, allowHalfOpen: true, onread }
-    const socket = new net.Socket(options as unknown as net.SocketConstructorOpts)
+  constructor(socket: net.Socket, io: SocketIo, chunk: Buffer, events: SocketEvents) {
     this.socket = socket
     this.connection = undefined
     this.isKeptAlive = false
-    this.#writer = new SocketWriter(socket, () => events.onWritten(this))
+    this.#writer = new SocketWriter(socket, io, () => events.onWritten(this))
     this.#writesCount = 0
     this.#remote = ''
     this.#local = ''
+    io.read(socket, chunk, (bytes, length) => events.onRead(this, bytes, length))
     socket.on('error', ignore)
     socket.on('end', () => events.onEnd(this))
     socket.on('close', (hadError) => events.onClosed(this, hadError))
@@ -110,7 +99,7 @@ export class SocketOutlet implements ClientOutlet {
     // If the client has closed its side already, there is nothing to wait for: the kernel sends the remaining data and the
     // FIN by itself.
     if (this.socket.readableEnded && this.queuedBytes === 0) this.socket.destroy()
-    else this.socket.end()
+    else this.#writer.end()
   }
 
   destroy(): void {

@@ -1,67 +1,83 @@
 /**
- * Socket writer [Adapter]: writes to a plain TCP socket, and knows how many bytes the kernel has not taken yet.
+ * Writes to a TCP socket and tracks how many bytes the kernel has not accepted yet.
  *
- * The kernel nearly always takes a short write at once. So such a write goes straight to the file descriptor, without the view and
- * the request object that node:net needs. All other bytes go to the socket's own `_write`, which waits until the kernel has room.
- * The queue of the stream is not used: it would cost a tick for each write.
+ * The kernel nearly always accepts a short write immediately. If the file descriptor is known, such a write bypasses the stream,
+ * which would allocate a view and a request object. Other writes go to the stream one at a time: it would merge queued writes into
+ * one, and hide the progress of a slow reader.
  */
 import type { Buffer } from 'node:buffer'
 import { writeSync } from 'node:fs'
-import type net from 'node:net'
+import type { Socket } from 'node:net'
 import { slabBytes } from './slab-pool.ts'
+import { NO_DESCRIPTOR, type SocketIo } from './socket-io.ts'
 
-const TRY_AGAIN = ['EAGAIN', 'EINTR', 'ENOBUFS']
-
-interface Internals {
-  readonly _handle: { readonly fd: number }
-  _write(bytes: Buffer, encoding: string, done: (error?: Error | null) => void): void
-}
+const RETRYABLE_ERRORS = ['EAGAIN', 'EINTR', 'ENOBUFS']
 
 export class SocketWriter {
   queuedBytes = 0
-  readonly #socket: net.Socket & Internals
+  readonly #socket: Socket
+  readonly #io: SocketIo
   readonly #onWritten: () => void
-  /** Sizes of the writes that contain the queued bytes, oldest first. */
-  readonly #sizes: number[] = []
-  /** Known when the socket has connected, and valid until it is destroyed. Negative on Windows, where a socket has none. */
+  /** Only the first of these has been passed to the stream. */
+  readonly #queue: Buffer[] = []
   #descriptor: number | undefined
-  #isInside = false
+  #isEnding = false
 
-  /** `onWritten`: the kernel has taken a write that had to wait. It is never called during `write`. */
-  constructor(socket: net.Socket, onWritten: () => void) {
-    this.#socket = socket as net.Socket & Internals
+  /** `onWritten` is called when the kernel has accepted a queued write, and never from within `write`. */
+  constructor(socket: Socket, io: SocketIo, onWritten: () => void) {
+    this.#socket = socket
+    this.#io = io
     this.#onWritten = onWritten
   }
 
-  /** The caller may reuse the bytes when `queuedBytes` is 0. An error destroys the socket. */
+  /** The caller may reuse `bytes` once `queuedBytes` is 0. A write error destroys the socket. */
   write(bytes: Buffer, start: number, end: number): void {
     const socket = this.#socket
     if (socket.destroyed) return
     if (this.queuedBytes === 0 && end - start <= slabBytes && !socket.connecting)
-      start += this.#writeAtOnce(bytes, start, end)
+      start += this.#writeToDescriptor(bytes, start, end)
     if (start === end || socket.destroyed) return
     this.queuedBytes += end - start
-    this.#sizes.push(end - start)
-    this.#isInside = true
-    socket._write(bytes.subarray(start, end), 'buffer', this.#onDone)
-    this.#isInside = false
+    this.#queue.push(bytes.subarray(start, end))
+    if (this.#queue.length === 1) this.#flush()
   }
 
-  /** Returns how many bytes the kernel has taken. */
-  #writeAtOnce(bytes: Buffer, start: number, end: number): number {
-    this.#descriptor ??= this.#socket._handle.fd
+  /** Half-closes the socket after the queued writes. */
+  end(): void {
+    this.#isEnding = true
+    if (this.queuedBytes === 0) this.#socket.end()
+  }
+
+  /** Returns the number of bytes written. */
+  #writeToDescriptor(bytes: Buffer, start: number, end: number): number {
+    this.#descriptor ??= this.#io.descriptorOf(this.#socket)
+    if (this.#descriptor === NO_DESCRIPTOR) return 0
     try {
-      return this.#descriptor >= 0 ? writeSync(this.#descriptor, bytes, start, end - start) : 0
+      return writeSync(this.#descriptor, bytes, start, end - start)
     } catch (error) {
-      // The kernel names the cause only once: a second write would turn a timeout into EPIPE.
-      if (!TRY_AGAIN.includes((error as NodeJS.ErrnoException).code!)) this.#socket.destroy(error as Error)
+      // The kernel reports the cause only once: retrying through the stream would turn ETIMEDOUT into EPIPE.
+      if (!RETRYABLE_ERRORS.includes((error as NodeJS.ErrnoException).code!))
+        this.#socket.destroy(error as Error)
       return 0
     }
   }
 
-  readonly #onDone = (error?: Error | null): void => {
-    this.queuedBytes -= this.#isInside ? this.#sizes.pop()! : this.#sizes.shift()!
-    if (error) this.#socket.destroy(error)
-    else if (!this.#isInside) this.#onWritten()
+  #flush(): void {
+    const socket = this.#socket
+    while (this.#queue.length > 0) {
+      socket.write(this.#queue[0]!, this.#onWriteComplete)
+      if (socket.writableLength > 0 || !socket.writable) return
+      this.queuedBytes -= this.#queue.shift()!.length
+    }
+    if (this.#isEnding) socket.end()
+  }
+
+  readonly #onWriteComplete = (error?: Error | null): void => {
+    if (error || !this.#socket.writable) return
+    // The stream also calls back for writes that completed synchronously, which #flush has already dequeued.
+    if (this.#queue.length === 0 || this.#socket.writableLength > 0) return
+    this.queuedBytes -= this.#queue.shift()!.length
+    this.#flush()
+    this.#onWritten()
   }
 }

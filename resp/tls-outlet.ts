@@ -1,16 +1,15 @@
 /**
- * TLS outlet [Adapter]: the socket of one client after its TLS handshake, as its connection uses it.
+ * Adapts a client's TLS socket, after the handshake, to the interface that its connection uses.
  *
- * A TLS socket ends no write at once, and aborts the process at a second `_write`. So this outlet writes through the stream,
- * which socket-outlet.ts does not.
+ * Unlike a TCP write, a TLS write never completes synchronously, so this class does not use SocketWriter.
  */
 
 import { Buffer } from 'node:buffer'
 import type { TLSSocket } from 'node:tls'
 import type { Connection } from './connection.ts'
 import { slabBytes } from './slab-pool.ts'
+import type { SocketIo } from './socket-io.ts'
 import { type ClientOutlet, endpoint, type SocketEvents } from './socket-outlet.ts'
-import { encryptsAtOnce, readInto } from './tls-shortcuts.ts'
 
 /** The stream would encrypt all that it is given at once, into as much memory again, and report no progress until the end. */
 const pieceBytes = 262144
@@ -39,15 +38,22 @@ export class TlsOutlet implements ClientOutlet {
   /** The stream has only the first of these pieces. */
   readonly #pieces: Buffer[] = []
   readonly #events: SocketEvents
+  readonly #io: SocketIo
   #isClosing = false
 
-  constructor({ certificateName = '', socket }: TlsClient, chunk: Buffer, events: SocketEvents) {
+  constructor(
+    { certificateName = '', socket }: TlsClient,
+    io: SocketIo,
+    chunk: Buffer,
+    events: SocketEvents,
+  ) {
     this.socket = socket
     this.certificateName = certificateName
     this.remote = endpoint(socket.remoteAddress, socket.remotePort)
     this.local = endpoint(socket.localAddress, socket.localPort)
     this.#events = events
-    readInto(socket, chunk, (bytes, length) => socket.destroyed || events.onRead(this, bytes, length))
+    this.#io = io
+    io.read(socket, chunk, (bytes, length) => socket.destroyed || events.onRead(this, bytes, length))
     // After an error of TLS, such as a changed record, node:tls leaves the socket open.
     socket.on('error', () => socket.destroy())
     socket.on('end', () => events.onEnd(this))
@@ -59,7 +65,7 @@ export class TlsOutlet implements ClientOutlet {
     const bytes = buffer.subarray(0, length)
     // Short output counts as sent. Otherwise each reply would cost its connection a new slab.
     if (this.queuedBytes === 0 && this.socket.writableLength + bytes.length <= slabBytes) {
-      this.socket.write(encryptsAtOnce(this.socket) ? bytes : Buffer.from(bytes))
+      this.socket.write(this.#io.encryptsSynchronously(this.socket) ? bytes : Buffer.from(bytes))
       return 0
     }
     for (let at = 0; at < bytes.length; at += pieceBytes)

@@ -2,6 +2,8 @@
  * Package index [Adapter]: what a program gets by importing `hypercache-mesh`. The node is loaded at the first start, so a program
  * that only uses the client does not pay for it.
  */
+/// <reference types="node" preserve="true" />
+/// <reference lib="esnext.disposable" preserve="true" />
 import type { EmbeddedMesh, EmbeddedNode } from './embedding/handles.ts'
 import type { Authenticator, MeshOptions, NodeOptions } from './embedding/options.ts'
 import type { MembershipMessage } from './mesh/membership-message.ts'
@@ -13,12 +15,12 @@ export type { Authenticator, EmbeddedMesh, EmbeddedNode, MembershipMessage, Mesh
 
 /** Starts a node in this process, by default on free ports of 127.0.0.1. Resolves when the node serves all keys. */
 export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode> {
-  return (await import('./embedding/start.ts')).startNode(options)
+  return (await import('./server.ts')).startNode(options)
 }
 
 /** Starts a mesh in this process, by default of three nodes. Resolves when each node serves all keys. */
 export async function startMesh<Count extends number = 3>(
   options: MeshOptions<Count> = {},
 ): Promise<EmbeddedMesh<Count>> {
-  return (await import('./embedding/start.ts')).startMesh(options) as Promise<never>
+  return (await import('./server.ts')).startMesh(options) as Promise<never>
 }

@@ -1,23 +1,31 @@
 #!/usr/bin/env node
 /**
- * Main [Adapter]: starts one of two programs: a node, or a command for people. Each is compiled into a file of its own, so that
- * a command does not wait until the whole node program has been read. Exit code 0: asked to stop; 1: could not start; 2:
- * wrong arguments; 70: uncaught exception.
+ * The `hypercache` executable. The server and the CLI are separate bundles, so neither pays for loading the other.
+ *
+ * Exit codes: 0 after a requested shutdown, 1 if startup failed, 2 for invalid arguments, 70 after an uncaught exception.
  */
-const words = process.argv.slice(2)
+import module from 'node:module'
+import { join } from 'node:path'
 
-// These paths lead to compiled files of their own (bundle.mjs). Only the compiled program has `require`, which is faster.
-const loadNode = async (): Promise<typeof import('./process/run-node.js')> =>
-  typeof require === 'function' ? require('./process/run-node.js') : import('./process/run-node.js')
-const loadCommands = async (): Promise<typeof import('./process/command-line.js')> =>
-  typeof require === 'function' ? require('./process/command-line.js') : import('./process/command-line.js')
+/** Available since Node.js 22. */
+const { enableCompileCache, flushCompileCache } = module as { enableCompileCache?(directory: string): void; flushCompileCache?(): void }
 
-const running =
-  words[0] === 'start'
-    ? loadNode().then(({ runNode }) => runNode(words.slice(1)))
-    : loadCommands().then(({ runCommand }) => runCommand(words))
+async function main(args: readonly string[]): Promise<void> {
+  // The cache holds executable code, so keep it with the installation and out of the shared temporary directory. NODE_COMPILE_CACHE
+  // overrides the location, and Node.js ignores a location that is not writable.
+  if (typeof BUILD_COMMONJS !== 'undefined') enableCompileCache?.(join(__dirname, '../compile-cache'))
+  if (args[0] === 'start') {
+    const { runNode } = await import('./server.ts')
+    // By default the cache is written at exit, which a killed node never reaches.
+    flushCompileCache?.()
+    await runNode(args.slice(1))
+  } else {
+    const { runCommand } = await import('./process/command-line.ts')
+    await runCommand(args)
+  }
+}
 
-running.catch((error: Error) => {
+main(process.argv.slice(2)).catch((error: Error) => {
   process.stderr.write(`hypercache: ${error.message}\n`)
   process.exit(1)
 })

@@ -15,14 +15,14 @@ RUN npm install --global --ignore-scripts --prefix /installed ./hypercache-mesh-
 
 FROM $BASE
 COPY --from=build /installed /usr/local
-# Saves bytecode for this Node.js, so that a node starts faster.
-RUN hypercache compile
 # Less memory and faster reads: docs/run/limits.md
 ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.arena_max=1:glibc.malloc.mmap_threshold=131072
-# For a volume, with --dir /data --appendonly yes.
-RUN install -d -o 1000 -g 1000 /data
+# /data is for a volume, with --dir /data --appendonly yes.
+RUN install -d -o 1000 -g 1000 /data /usr/local/lib/node_modules/hypercache-mesh/dist/compile-cache
 # The user "node", by number, so that Kubernetes can see that it is not root.
 USER 1000:1000
+# Fills the compile cache, which Node.js keeps per user, so that even the first start is fast.
+RUN hypercache start --version
 # Ports: clients, HTTP, their TLS variants if configured, and the cluster bus.
 EXPOSE 6379 8379 6380 8380 16379 16379/udp
 HEALTHCHECK --interval=10s --timeout=5s --start-period=120s \

@@ -2,6 +2,8 @@
  * Client [Adapter]: `createClient`, the SDK for Node.js. Its methods turn values into commands. The dispatcher sends each
  * command to the primary of its key (docs/use/sdk.md).
  */
+/// <reference types="node" preserve="true" />
+/// <reference lib="esnext.disposable" preserve="true" />
 
 import type {
   CacheClient,

@@ -11,6 +11,7 @@ import { findDirective, findSpelling, suggestion } from './directives.ts'
 import { type ReadFile, readConfigFile } from './read-file.ts'
 import { relationProblems } from './relations.ts'
 import { fromLatin1, toLatin1 } from './words.ts'
+import { TUNING_VARIABLE } from '../tuning/switch.ts'
 
 export interface Sources {
   /** The words after the command: `hypercache start <these>`. */
@@ -222,7 +223,7 @@ function readEnvironment(environment: Environment): Reading {
   const seen = new Map<Directive, Assignment>()
   for (const variable of Object.keys(environment).sort()) {
     const text = environment[variable]
-    if (!variable.startsWith(ENVIRONMENT_PREFIX) || variable === CONFIG_VARIABLE) continue
+    if (!variable.startsWith(ENVIRONMENT_PREFIX) || [CONFIG_VARIABLE, TUNING_VARIABLE].includes(variable)) continue
     if (text === undefined || text === '') continue
     const name = variable.slice(ENVIRONMENT_PREFIX.length).toLowerCase().replaceAll('_', '-')
     const row = findSpelling(name)

@@ -75,7 +75,7 @@ function makeNode({ config }: Loaded, { authenticate, log }: NodeOptions): Runni
     level: config.text('loglevel') as LogLevel,
     format: config.text('log-format') === 'pretty' ? 'pretty' : 'json',
   })
-  const running = new RunningNode(config, output, { collectGarbage: (_, done) => done() })
+  const running = new RunningNode(config, output, { collectGarbage: (done) => done() })
   if (authenticate !== undefined)
     running.node.state.authenticator = authenticatorOf(authenticate, running.timers, output)
   return running

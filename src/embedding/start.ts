@@ -8,12 +8,14 @@ import type { MembershipMessage } from '../mesh/membership-message.ts'
 import { hostOf, LOOPBACK, NODES_MAX } from '../process/local-mesh.ts'
 import type { RunningNode } from '../process/running-node.ts'
 import { freshId } from '../process/system.ts'
+import { xxhashReady } from '../store/xxhash.ts'
 import type { EmbeddedMesh, EmbeddedNode } from './handles.ts'
 import { launch } from './launch.ts'
 import type { MeshOptions, NodeOptions } from './options.ts'
 
 export async function startNode(options: NodeOptions): Promise<EmbeddedNode> {
   checkIsObject(options)
+  await xxhashReady
   const isNewMesh = !options.seeds?.length && !options.busPort
   const [running] = await launch({ count: 1, plan: (freePort) => [placed(options, freePort)], isNewMesh })
   return new NodeHandle(running!)
@@ -21,6 +23,7 @@ export async function startNode(options: NodeOptions): Promise<EmbeddedNode> {
 
 export async function startMesh(meshOptions: MeshOptions): Promise<EmbeddedMesh<number>> {
   checkIsObject(meshOptions)
+  await xxhashReady
   const { nodes: count = 3, ...given } = meshOptions
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX)
     throw new TypeError(`nodes: argument must be a number from 1 to ${NODES_MAX}`)

@@ -8,7 +8,6 @@ import { Buffer } from 'node:buffer'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import {
-  acceptFrom,
   type ClientOutlet,
   isTlsHello,
   type SocketEvents,
@@ -20,6 +19,7 @@ import { NO_TLS_HERE, type OnRefused, tlsRefusals } from '../log/tls-refusals.ts
 import type { TimerGroup } from '../scheduling/timers.ts'
 import { ConnectionPlaces } from '../transport/connection-places.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'
+import { socketIo } from '../tuning/sockets.ts'
 import { Compression } from './compression.ts'
 import { HttpRouter } from './http-router.ts'
 import { HttpConnection, type HttpConnectionContext } from './protocol/http-connection.ts'
@@ -89,12 +89,12 @@ export class HttpAdapter {
     this.port = port
     try {
       for (const host of hosts) {
-        const server = createServer().listen({ host, port: this.port, backlog: this.places.limits.countMax })
+        const server = createServer({ allowHalfOpen: true }, (socket) =>
+          this.#onAccepted((events) => new SocketOutlet(socket, socketIo, this.#chunk, events)),
+        )
+        server.listen({ host, port: this.port, backlog: this.places.limits.countMax })
         await once(server, 'listening')
         this.#servers.push(server.on('error', this.connectionContext.onError))
-        acceptFrom(server, (handle) =>
-          this.#onAccepted((events) => new SocketOutlet(handle, this.#chunk, events)),
-        )
         this.port = (server.address() as AddressInfo).port
       }
     } catch (error) {
@@ -107,7 +107,7 @@ export class HttpAdapter {
   adopt(client: TlsClient): void {
     const needsCertificate = this.#context.node.state.config.text('tls-auth-clients') === 'yes'
     this.#onAccepted(
-      (events) => new TlsOutlet(client, this.#chunk, events),
+      (events) => new TlsOutlet(client, socketIo, this.#chunk, events),
       needsCertificate && client.certificateName === undefined,
     )
   }

@@ -428,7 +428,6 @@ export class MeshNode implements MeshParts {
     if (this.members.hasOthers) this.node.space.tombstones = this.tombstones
     this.disk?.look()
     const isAdopted = this.placement !== this.roles.table
-    if (isAdopted && !this.roles.isTogether) this.node.state.ports.onOwnersChange?.()
     const { changes } = this.roles.counters
     this.roles.update(this.placement, this.clock.monotonicMs())
     if (this.roles.counters.changes !== changes) {

@@ -62,8 +62,6 @@ const FREEING_MS = 4
 /** Above maxmemory, entries are evicted in small steps that no client notices. */
 const EVICTIONS_PER_STEP_MAX = 128
 const EVICTING_MS = 2
-/** Less free space than this in the heap is not worth compacting it. */
-const FREE_HEAP_BYTES_MAX = 32 * 2 ** 20
 
 /** The same for all nodes of a process. */
 let commandTable: CommandTable | undefined
@@ -122,7 +120,7 @@ export class Node {
       externalBytes: () => ports.readProcess().externalBytes,
       storeBytes: () => reservedBytes(this.space),
       dropIdleSegments: () => dropIdleSegments(this.space),
-      collectGarbage: (done: () => void) => ports.collectGarbage(FREE_HEAP_BYTES_MAX, done),
+      collectGarbage: (done: () => void) => ports.collectGarbage(done),
     }
     this.idleMemory = new IdleMemory(memory, this.state.pressure)
     for (const { flags, number } of this.table.byNumber)

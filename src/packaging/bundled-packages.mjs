@@ -1,36 +1,42 @@
 /**
- * Bundled packages [Adapter]: describes the packages whose code is in the bundles. Their licences require that their text goes
- * along. They are no dependencies, so a scanner for vulnerabilities finds them only in the bill of materials.
+ * Describes the packages that are inlined into the bundles: their license texts, which must be redistributed, and a CycloneDX bill
+ * of materials.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 
-const PACKAGE_FOLDER = /^.*node_modules\/(?:@[^/]+\/)?[^/]+/
+const PACKAGE_DIRECTORY = /^.*node_modules\/(?:@[^/]+\/)?[^/]+/
 
-const manifestOf = (folder) => JSON.parse(readFileSync(`${folder}/package.json`, 'utf8'))
+const manifestOf = (directory) => JSON.parse(readFileSync(`${directory}/package.json`, 'utf8'))
 
 /** `inputs`: the paths of all files that were bundled. */
-export function packageFoldersOf(inputs) {
-  return [...new Set(inputs.flatMap((path) => PACKAGE_FOLDER.exec(path) ?? []))].sort()
+export function packageDirectoriesOf(inputs) {
+  return [...new Set(inputs.flatMap((path) => PACKAGE_DIRECTORY.exec(path) ?? []))].sort()
 }
 
-export function licenceOf(folder) {
-  const { name, version } = manifestOf(folder)
-  const files = readdirSync(folder).filter((file) => /^(?:licen[cs]e|notice)/i.test(file))
+export function licenseOf(directory) {
+  const { name, version } = manifestOf(directory)
+  const files = readdirSync(directory).filter((file) => /^(?:licen[cs]e|notice)/i.test(file))
   if (files.length === 0) throw new Error(`${name} has no license file`)
-  return [`== ${name} ${version}\n`, ...files.map((file) => readFileSync(`${folder}/${file}`, 'utf8'))].join(
-    '\n',
-  )
+  return [
+    `== ${name} ${version}\n`,
+    ...files.map((file) => readFileSync(`${directory}/${file}`, 'utf8')),
+  ].join('\n')
 }
 
 /** `npm sbom` would list all packages of the tests too. */
-export function billOfMaterials(folders) {
+export function billOfMaterials(directories) {
   const metadata = { component: componentOf('.') }
-  const bill = { bomFormat: 'CycloneDX', specVersion: '1.5', metadata, components: folders.map(componentOf) }
+  const bill = {
+    bomFormat: 'CycloneDX',
+    specVersion: '1.5',
+    metadata,
+    components: directories.map(componentOf),
+  }
   return `${JSON.stringify(bill, null, 2)}\n`
 }
 
-function componentOf(folder) {
-  const { license, name, version } = manifestOf(folder)
+function componentOf(directory) {
+  const { license, name, version } = manifestOf(directory)
   const purl = `pkg:npm/${name.replace('@', '%40')}@${version}`
   return { type: 'library', name, version, purl, ...(license && { licenses: [{ expression: license }] }) }
 }

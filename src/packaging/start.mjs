@@ -1,8 +1,7 @@
 /**
- * Start [Adapter]: `npm start`: runs hypercache mesh with these flags, and compiles it first if any of its sources have changed.
+ * `npm start`: runs `hypercache mesh` with the given flags, after rebuilding if any source has changed.
  *
- * A hash over the names and contents of all sources is stored with the compiled program. So new, changed and deleted files
- * are all noticed, and their times do not matter.
+ * The build is stamped with a hash of the names and contents of all sources, so modification times do not matter.
  */
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -10,36 +9,36 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
-const FOLDERS = ['src', 'resp', 'gossip']
+const DIRECTORIES = ['src', 'resp', 'gossip']
 const FILES = ['package.json', 'package-lock.json', 'tsconfig.json']
 const MAIN = `${ROOT}dist/src/main.js`
-const NOTE = `${ROOT}dist/compiled-from`
+const STAMP_FILE = `${ROOT}dist/compiled-from`
 
-function addFile(sum, path) {
+function addFile(hash, path) {
   const bytes = readFileSync(ROOT + path)
-  sum.update(`${path}\n${bytes.length}\n`).update(bytes)
+  hash.update(`${path}\n${bytes.length}\n`).update(bytes)
 }
 
-function addFolder(sum, path) {
+function addDirectory(hash, path) {
   const entries = readdirSync(ROOT + path, { withFileTypes: true })
   for (const entry of entries.sort((a, b) => (a.name < b.name ? -1 : 1))) {
-    const add = entry.isDirectory() ? addFolder : addFile
-    add(sum, `${path}/${entry.name}`)
+    const add = entry.isDirectory() ? addDirectory : addFile
+    add(hash, `${path}/${entry.name}`)
   }
 }
 
-/** Hash of the present sources, and size and time of the compiled program: another process may have compiled it since. */
-function note() {
-  const sum = createHash('sha256')
-  for (const path of FOLDERS) addFolder(sum, path)
-  for (const path of FILES) addFile(sum, path)
-  const made = statSync(MAIN, { throwIfNoEntry: false })
-  return `${sum.digest('hex')} ${made?.size} ${made?.mtimeMs}\n`
+/** Includes the size and time of the executable, because another process may have rebuilt it. */
+function buildStamp() {
+  const hash = createHash('sha256')
+  for (const path of DIRECTORIES) addDirectory(hash, path)
+  for (const path of FILES) addFile(hash, path)
+  const executable = statSync(MAIN, { throwIfNoEntry: false })
+  return `${hash.digest('hex')} ${executable?.size} ${executable?.mtimeMs}\n`
 }
 
 function isCurrent() {
   try {
-    return readFileSync(NOTE, 'latin1') === note()
+    return readFileSync(STAMP_FILE, 'latin1') === buildStamp()
   } catch {
     return false
   }
@@ -49,7 +48,7 @@ if (!isCurrent()) {
   process.stdout.write('hypercache: compiling\n')
   const { status } = spawnSync('npm run --silent bundle', { cwd: ROOT, shell: true, stdio: 'inherit' })
   if (status !== 0) process.exit(status ?? 1)
-  writeFileSync(NOTE, note())
+  writeFileSync(STAMP_FILE, buildStamp())
 }
 // Runs in this process, which has replaced the shell of npm (exec), so that signals reach the program itself.
 process.argv.splice(1, 1, MAIN, 'mesh')

@@ -1,25 +1,23 @@
 /**
- * Types [Adapter]: writes the type declarations of the package to dist/types. The compiler declares every file of the program;
- * only those are kept that the declarations of the two index.ts lead to.
+ * Writes the package's type declarations to dist/types. The compiler emits one for every source file; only those reachable from the
+ * public entry points are kept.
  */
 import { execSync } from 'node:child_process'
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { cpSync, rmSync, writeFileSync } from 'node:fs'
+import { join, relative } from 'node:path'
 
 const ALL = 'dist/declarations'
-const KEPT = 'dist/types'
-const RELATIVE_IMPORT = /((?:from |import\(|import )['"])(\.[^'"]*)\.ts(?=['"])/g
-const REFERENCES = '/// <reference types="node" />\n/// <reference lib="esnext.disposable" />\n'
+const PUBLIC = 'dist/types'
 
-for (const folder of [ALL, KEPT]) rmSync(folder, { recursive: true, force: true })
+for (const directory of [ALL, PUBLIC]) rmSync(directory, { recursive: true, force: true })
 execSync(`tsc -p tsconfig.build.json --outDir ${ALL}`, { stdio: 'inherit' })
-const reached = new Set([join('src', 'index'), join('gossip', 'index')])
-for (const name of reached) {
-  const text = readFileSync(`${ALL}/${name}.d.ts`, 'utf8')
-  for (const [, , path] of text.matchAll(RELATIVE_IMPORT)) reached.add(join(dirname(name), path))
-  mkdirSync(dirname(`${KEPT}/${name}`), { recursive: true })
-  writeFileSync(`${KEPT}/${name}.d.ts`, REFERENCES + text.replace(RELATIVE_IMPORT, '$1$2.js'))
+const reachable = execSync(`tsc --ignoreConfig --listFilesOnly ${ALL}/src/index.d.ts ${ALL}/gossip/index.d.ts`, {
+  encoding: 'utf8',
+})
+for (const line of reachable.trim().split('\n')) {
+  const path = relative(ALL, line.trim())
+  if (!path.startsWith('..')) cpSync(join(ALL, path), join(PUBLIC, path))
 }
-// Declarations of CommonJS serve both `require` and `import`.
-writeFileSync(`${KEPT}/package.json`, '{ "type": "commonjs" }\n')
+// CommonJS declarations work for both `require` and `import`.
+writeFileSync(`${PUBLIC}/package.json`, '{ "type": "commonjs" }\n')
 rmSync(ALL, { recursive: true })

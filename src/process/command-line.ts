@@ -7,9 +7,9 @@ import { ReplyError } from '../../resp/index.ts'
 import { containerNotice } from '../config/container-memory.ts'
 import { EDGE_USER } from '../config/secret-lines.ts'
 import { edgeKeyLine, meshSecret } from '../mesh/secret.ts'
+import { xxhashReady } from '../store/xxhash.ts'
 import { hideSecrets, readArguments, readFile, reportErrors, say, sayVersion } from './arguments.ts'
 import { checkDisk } from './check-disk.ts'
-import { saveCodeCache } from './code-cache.ts'
 import {
   COMMANDS,
   type CommandName,
@@ -37,7 +37,6 @@ const RUNNERS: Readonly<
   mesh: startMesh,
   check: checkDisk,
   ping,
-  compile,
   secret,
   version: sayVersion,
   help: () => say(commandsHelp()),
@@ -45,6 +44,7 @@ const RUNNERS: Readonly<
 
 export async function runCommand([word = 'mesh', ...rest]: readonly string[]): Promise<void> {
   hideSecrets()
+  await xxhashReady
   const name = commandNamed(word)
   if (name === undefined && word.startsWith('--')) return startMesh([word, ...rest])
   if (name === undefined || name === 'start')
@@ -80,23 +80,6 @@ async function startMesh(argv: readonly string[]): Promise<void> {
     say(`hypercache: ${containerNotice(loaded.containerBytes, nodes.length)}`)
   Object.assign(process.env, environment)
   process.exit(await supervise(nodes, loaded.config, readyText(nodes, loaded.config)))
-}
-
-async function compile(): Promise<void> {
-  type Bundle = { startNode(options: object): Promise<{ kill(): Promise<void> }> }
-  const warmUp = ({ startNode }: Bundle): Promise<void> =>
-    startNode({}).then(
-      (node) => node.kill(),
-      // An image may be built where no port can be opened.
-      ({ message }) =>
-        console.warn(`hypercache: the bytecode is incomplete, so nodes start more slowly: ${message}`),
-    )
-  const path = await saveCodeCache('./run-node.cjs', warmUp).catch(({ message }) => {
-    throw new Error(
-      `cannot save the bytecode: run this as the user who has installed the package (${message})`,
-    )
-  })
-  say(`saved ${path}`)
 }
 
 function secret(argv: readonly string[]): void {

@@ -120,7 +120,6 @@ export const COMMANDS = {
       '--config FILE': "Read the port and the password from a node's config file",
     },
   },
-  compile: { summary: 'Save bytecode in the installation, so that nodes start faster' },
   secret: {
     summary: 'Print a random secret or token, or the key of an edge node',
     flags: {

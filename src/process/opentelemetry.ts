@@ -14,10 +14,8 @@ const FLUSH_MS = 2000
 const CLOCK_DRIFT_MS_MAX = 5
 const KINDS = { server: 'SERVER', client: 'CLIENT', internal: 'INTERNAL' } as const
 
-/** Tests run the sources. The package has the API as a file of its own (bundle.mjs). */
 function loadApi(): typeof Api {
-  const isSource = import.meta.url.endsWith('.ts')
-  return createRequire(import.meta.url)(isSource ? '@opentelemetry/api' : '../packages/opentelemetry-api.cjs')
+  return createRequire(import.meta.url)('@opentelemetry/api')
 }
 
 /** Undefined: none is registered. */

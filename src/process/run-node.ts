@@ -7,13 +7,13 @@ import { DiskFailure } from '../disk/folder.ts'
 import { lostLinesText } from '../log/line-outlet.ts'
 import { Log, type LogLevel } from '../log/log.ts'
 import { hasSecretFile } from '../mesh/secret-file.ts'
+import { xxhashReady } from '../store/xxhash.ts'
 import { hideSecrets, readArguments } from './arguments.ts'
 import { READY } from './local-mesh.ts'
 import { flushSpans } from './opentelemetry.ts'
-import { Optimiser } from './optimiser.ts'
 import { RunningNode } from './running-node.ts'
 import { standardOutlet } from './standard-output.ts'
-import { boundGarbage, keepCode } from './system.ts'
+import { limitHeapGrowth } from '../tuning/heap.ts'
 
 /** EX_SOFTWARE of sysexits.h. */
 const EXIT_DEFECT = 70
@@ -23,6 +23,7 @@ const EXIT_DISK = 74
 /** `hypercache start`: resolves when the ports are open. */
 export async function runNode(argv: readonly string[]): Promise<void> {
   hideSecrets()
+  await xxhashReady
   const loaded = readArguments(argv)
   if (loaded === undefined) return
   const { config, configFile, notices } = loaded
@@ -35,14 +36,8 @@ export async function runNode(argv: readonly string[]): Promise<void> {
     level: config.text('loglevel') as LogLevel,
     format: format === 'pretty' || (format === 'auto' && process.stdout.isTTY) ? 'pretty' : 'json',
   })
-  // Node.js loads this module to open a port. After a change of V8's flags it could not use its own bytecode for that.
-  process.getBuiltinModule('node:cluster')
-  boundGarbage()
-  keepCode()
-  const optimiser = new Optimiser()
-  const running = new RunningNode(config, log, {
-    onOwnersChange: () => optimiser.onOwnersChange(performance.now()),
-  })
+  limitHeapGrowth()
+  const running = new RunningNode(config, log)
   running.node.state.configFile = configFile
   void running.closed.then(async () => {
     if (config.is('tracing')) await flushSpans(log)
@@ -55,7 +50,6 @@ export async function runNode(argv: readonly string[]): Promise<void> {
   if (hasSecretFile(config)) process.on('SIGHUP', () => void running.mesh?.secretFile?.look())
   await running.listen()
   await running.join(notices, () => {
-    optimiser.follow(running.node.state)
     // Tell the parent process, if it holds an IPC channel to this node, as hypercache mesh does.
     process.send?.(READY)
   })

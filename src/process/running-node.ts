@@ -36,6 +36,7 @@ import { type Certificates, openCertificates } from '../transport/certificates.t
 import type { Transport } from '../transport/custom-transport.ts'
 import { isLoopback, isOwnAddress } from '../transport/own-addresses.ts'
 import { TlsListener, type TlsListenerOptions } from '../transport/tls-listener.ts'
+import { socketIo } from '../tuning/sockets.ts'
 import { bindHosts } from './bind-hosts.ts'
 import { RealFolder } from './disk-folder.ts'
 import { luaPorts, releaseLuaHost } from './lua.ts'
@@ -386,6 +387,7 @@ function listen(
   const { config } = node.state
   const onRefused = tlsRefusals(node.state.log, 'port', Date.now)
   return startServer({
+    socketIo,
     hosts: isTlsOnly(config) ? [] : hosts,
     onTlsHello: (host) => onRefused(host, NO_TLS_HERE),
     port: config.number('port'),

@@ -10,7 +10,7 @@ import { performance } from 'node:perf_hooks'
 import type { Config } from '../config/index.ts'
 import { type LineOutlet, lostLinesText } from '../log/line-outlet.ts'
 import { afterEnd, isShortLife, isWhole, type PlannedNode, READY } from './local-mesh.ts'
-import { MEMORY_ENVIRONMENT } from './memory-environment.ts'
+import { MALLOC_ENVIRONMENT } from '../tuning/malloc.ts'
 import { standardOutlet } from './standard-output.ts'
 import { connectToNode } from './tls-client.ts'
 
@@ -86,7 +86,7 @@ class Supervisor {
   #launch(child: Child): void {
     const { argv, name } = child.node
     const words = [...process.execArgv, process.argv[1]!, ...argv]
-    const env = { ...MEMORY_ENVIRONMENT, ...process.env }
+    const env = { ...MALLOC_ENVIRONMENT, ...process.env }
     const born = spawn(process.execPath, words, { env, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
     const startedMs = performance.now()
     child.process = born

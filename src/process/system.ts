@@ -14,50 +14,12 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { totalmem } from 'node:os'
-import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
-import { measureMemory } from 'node:vm'
 import { monotonicMs } from '../../gossip/index.ts'
 import { collectGarbage } from '../lua/runtime/v8.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
 import type { NodePorts, ProcessFigures } from '../session/node-state.ts'
 import { luaPorts } from './lua.ts'
 import { OpenTelemetryTracer } from './opentelemetry.ts'
-
-/**
- * How much the V8 heap may grow over its live objects before a full collection. By default V8 lets it grow up to fourfold,
- * and returns hardly any of that memory. Data lie outside the heap, so few objects in it are alive.
- */
-const HEAP_GROWTH_PERCENT = 50
-/**
- * Keeps the space for young objects at its first size. By default V8 doubles it up to 32 MB as soon as there is work, and the
- * process grows by about one and a half times that. A request leaves hardly any garbage, so nothing gets faster by it.
- */
-const YOUNG_GROWTH_FACTOR = 1
-
-/** Applies to the whole process. */
-export function boundGarbage(): void {
-  setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`)
-  const keepYoungSpace = (): void => setFlagsFromString(`--semi-space-growth-factor=${YOUNG_GROWTH_FACTOR}`)
-  keepYoungSpace()
-  // V8 sets the factor back to 2 when it makes the heap of a thread, and no event says when. The thread for long scripts starts
-  // just when requests pile up, so the factor is set in each turn until the thread runs.
-  process.on('worker', (worker) => {
-    const timer = setInterval(keepYoungSpace, 1).unref()
-    const end = (): void => {
-      clearInterval(timer)
-      keepYoungSpace()
-    }
-    worker.once('online', end).once('exit', end)
-  })
-}
-
-/**
- * V8 drops the bytecode of functions that have not run for a few collections. In a node those are the functions for a change
- * of owners, which all nodes run at once while requests wait: for 1 s if they are compiled again, else for half of that.
- */
-export function keepCode(): void {
-  setFlagsFromString('--no-flush-bytecode')
-}
 
 export function systemPorts(
   stop: (reason: string) => void,
@@ -115,63 +77,21 @@ function replaceFile(path: string, text: string): void {
   }
 }
 
-/** Those who wait for the next collection, each with the free bytes that it allows. */
-const waiting = new Map<() => void, number>()
-let isCollecting = false
+const collectionWaiters = new Set<() => void>()
 
-/** One collection runs at a time. All who ask meanwhile share the next one. */
-function requestCollection(freeBytesMax: number, done: () => void): void {
-  waiting.set(done, freeBytesMax)
-  if (!isCollecting) void collectForWaiting()
+/** All requests made in one event loop iteration share one collection. */
+function requestCollection(done: () => void): void {
+  if (collectionWaiters.size === 0) setImmediate(runCollection)
+  collectionWaiters.add(done)
 }
 
-async function collectForWaiting(): Promise<void> {
-  isCollecting = true
-  while (waiting.size > 0) {
-    const served = [...waiting]
-    waiting.clear()
-    await collectAndCompact(served.reduce((least, [, bytes]) => Math.min(least, bytes), Infinity))
-    for (const [done] of served) done()
-  }
-  isCollecting = false
-}
-
-/**
- * By default V8 keeps pages with few live objects, and their free space is lost to the system. Beyond `freeBytesMax` a compaction
- * empties them: some tens of milliseconds.
- */
-async function collectAndCompact(freeBytesMax: number): Promise<void> {
-  await collectIncrementally()
-  if (freeOldBytes() > freeBytesMax) {
-    setFlagsFromString('--compact-on-every-full-gc')
-    await collectIncrementally()
-    setFlagsFromString('--no-compact-on-every-full-gc')
-  }
-  // V8 releases memory outside the heap in parallel. Even a small collection waits for that, and then the figures are right.
+function runCollection(): void {
+  const waiters = [...collectionWaiters]
+  collectionWaiters.clear()
+  collectGarbage()
+  // V8 frees external memory on a background thread. Any further collection waits for that, which makes the stats accurate.
   collectGarbage({ type: 'minor' })
-}
-
-/**
- * A collection in one step, as `gc()` makes it, drops the shape of each class that has no object at this moment. With the shapes
- * goes the optimised code of about a hundred busy functions, and to compile them again makes the process grow. An incremental
- * collection keeps the shapes. Node.js starts one only to measure memory.
- */
-function collectIncrementally(): Promise<unknown> {
-  const { emitWarning } = process
-  // Node.js would print that the function is experimental, which says nothing to an operator.
-  process.emitWarning = () => {}
-  const measurement = measureMemory({ execution: 'eager' })
-  process.emitWarning = emitWarning
-  return measurement
-}
-
-/** Space that V8 holds for old objects but does not use. Half of the space for young objects is empty by design: not counted. */
-function freeOldBytes(): number {
-  let bytes = 0
-  for (const space of getHeapSpaceStatistics()) {
-    if (!space.space_name.startsWith('new_')) bytes += space.space_size - space.space_used_size
-  }
-  return bytes
+  for (const done of waiters) done()
 }
 
 /** 40 hex characters. */

@@ -59,17 +59,12 @@ export interface NodePorts extends Pick<Clock, 'wallMs'> {
   writeFile(path: string, text: string): void
   /** DEBUG SLEEP: blocks the whole process. */
   sleepMs(ms: number): void
-  /**
-   * Runs a garbage collection and returns unused memory to the system. Leaves at most this many free
-   * bytes between the objects in the heap, or as few as V8 can. Calls `done` at the end, perhaps within the call.
-   */
-  collectGarbage(freeBytesMax: number, done: () => void): void
+  /** Runs a full garbage collection, then calls `done`, possibly synchronously. */
+  collectGarbage(done: () => void): void
   /** SHUTDOWN: ends the node. */
   stop(reason: string): void
   /** The node begins to leave its mesh, and will run on: its clients must go elsewhere. */
   onLeaving?(): void
-  /** The slots of a spread mesh get other owners. Requests wait for the work that follows. */
-  onOwnersChange?(): void
   readonly lua: LuaPorts
   /** Called once, and only if tracing is on. */
   openTracer?(log: Log): TracerPort

@@ -1,11 +1,16 @@
 /**
- * Hash [Adapter]: xxHash for all values that two nodes must compute alike: ring points, fingerprints, Merkle nodes. The
- * WebAssembly module is compiled once, while this file is loaded; it exports plain functions. Not keyed: it detects
- * accidental differences and authenticates nothing.
+ * xxHash for values that all nodes must compute identically: ring points, fingerprints and disk checksums. It is not keyed, so it
+ * detects accidental differences but authenticates nothing.
  */
-import xxhash from 'xxhash-wasm'
+import xxhash, { type XXHashAPI } from 'xxhash-wasm'
 
-const { h32, h32Raw, create32 } = await xxhash()
+let wasm: XXHashAPI
+
+/** CommonJS has no top-level await, so the entry points of the bundles must await this before anything is hashed. */
+export const xxhashReady = xxhash().then((api) => {
+  wasm = api
+})
+if (typeof BUILD_COMMONJS === 'undefined') await xxhashReady
 
 /**
  * Longer inputs are hashed in chunks, so that the module's memory never grows. That would detach its buffer, and after one detached
@@ -18,15 +23,15 @@ const HIGH_BITS = 0x1fffff
 
 /** 32 bits, unsigned. */
 export function hashBytes(bytes: Uint8Array, seed: number): number {
-  if (bytes.length <= CHUNK_BYTES) return h32Raw(bytes, seed)
-  const running = create32(seed)
+  if (bytes.length <= CHUNK_BYTES) return wasm.h32Raw(bytes, seed)
+  const running = wasm.create32(seed)
   for (let at = 0; at < bytes.length; at += CHUNK_BYTES) running.update(bytes.subarray(at, at + CHUNK_BYTES))
   return running.digest()
 }
 
 /** 32 bits, unsigned, of the UTF-8 form of a short text such as a member's id. */
 export function hashText(text: string, seed: number): number {
-  return h32(text, seed)
+  return wasm.h32(text, seed)
 }
 
 /** 53 bits: the most a JS number holds exactly. */

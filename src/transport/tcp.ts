@@ -8,8 +8,9 @@ import { Buffer } from 'node:buffer'
 import net from 'node:net'
 import type { Duplex } from 'node:stream'
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
-import { type AcceptedHandle, acceptFrom, SocketWriter, withView } from '../../resp/index.ts'
+import { SocketWriter, withView } from '../../resp/index.ts'
 import { type Guard, unguarded } from '../assertion.ts'
+import { socketIo } from '../tuning/sockets.ts'
 import type { AcceptWire, Address, Wire, WireEnd, WireEvents, Wires } from './wires.ts'
 
 /** The most bytes that one read can bring. */
@@ -57,7 +58,7 @@ class TcpWire implements Wire {
     const onWritten = guard(() => {
       if (!this.#isClosed) this.events?.onDrain()
     })
-    this.#writer = new SocketWriter(socket, onWritten)
+    this.#writer = new SocketWriter(socket, socketIo, onWritten)
     socket.on('error', (error) => {
       this.#end = endOf(error)
     })
@@ -79,7 +80,7 @@ class TcpWire implements Wire {
     if (this.#isClosed) return
     this.#isClosed = true
     if (socket.connecting) socket.destroy()
-    else endSocket(socket)
+    else endSocket(socket, this.#writer)
   }
 
   pause(): void {
@@ -134,13 +135,11 @@ export class TcpWires implements Wires {
     let { port } = options
     try {
       for (const host of options.hosts) {
-        const server = net.createServer()
+        const server = net.createServer(
+          this.#guard((socket: net.Socket) => this.#onAccepted(socket, options)),
+        )
         servers.push(server)
         port = await listening(server, host, port)
-        acceptFrom(
-          server,
-          this.#guard((handle) => this.#onAccepted(handle, options)),
-        )
         server.on('error', (error) => options.onError?.(error))
       }
     } catch (error) {
@@ -161,10 +160,8 @@ export class TcpWires implements Wires {
     return socket.once('close', () => this.#sockets.delete(socket))
   }
 
-  #onAccepted(handle: AcceptedHandle, options: ListenOptions): void {
-    let wire: TcpWire | undefined
-    const reading = this.#reading((chunk, length) => wire?.onRead(chunk, length))
-    const socket = this.#track(new net.Socket({ handle, ...reading } as unknown as net.SocketConstructorOpts))
+  #onAccepted(socket: net.Socket, options: ListenOptions): void {
+    this.#track(socket)
     const { remoteAddress, remotePort } = socket
     // A peer that has already disconnected has no address any more.
     if (remoteAddress === undefined) return void socket.destroy()
@@ -179,9 +176,13 @@ export class TcpWires implements Wires {
     socket.setKeepAlive(true, keepAliveMs)
     if (this.#encryption !== undefined)
       return this.#encryption.accept(socket, (one) => options.accept(one, remote))
-    wire = new TcpWire(socket, this.#guard)
+    const wire = new TcpWire(socket, this.#guard)
+    socketIo.read(
+      socket,
+      this.#chunk,
+      this.#guard((bytes: Buffer, length: number) => wire.onRead(bytes, length)),
+    )
     wire.events = options.accept(wire, remote)
-    socket.resume()
   }
 
   /** TLS reads its sockets itself. */
@@ -197,8 +198,8 @@ export class TcpWires implements Wires {
   }
 }
 
-export function endSocket(socket: Duplex): void {
-  socket.end()
+export function endSocket(socket: Duplex, writer: { end(): void } = socket): void {
+  writer.end()
   const timer = setTimeout(() => socket.destroy(), lingerMs).unref()
   socket.once('close', () => clearTimeout(timer))
 }

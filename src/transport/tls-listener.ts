@@ -37,6 +37,7 @@ export interface TlsListenerOptions {
 
 interface Handshake {
   readonly host: string
+  readonly endpoints: string
   readonly deadline: Timer
   isRefused: boolean
 }
@@ -46,6 +47,7 @@ export class TlsListener {
   readonly #servers: Server[] = []
   /** By TCP socket. A refused client stays here until it has read why, and closes. */
   readonly #handshakes = new Map<Socket, Handshake>()
+  readonly #byEndpoints = new Map<string, Socket>()
   readonly #places: ConnectionPlaces<Socket>
   #tlsServer: TlsServer
 
@@ -85,7 +87,9 @@ export class TlsListener {
     const clientAuth = { requestCert: config.text('tls-auth-clients') !== 'no', rejectUnauthorized: false }
     const onSecure = timers.guard((socket: TLSSocket) => this.#onSecure(socket))
     const onFailed = timers.guard((error: NodeJS.ErrnoException, socket: TLSSocket) => {
-      this.#drop(tcpSocketOf(socket), `the handshake has failed (${error.code ?? error.message})`)
+      // The addresses are gone if the client has disconnected, and then its TCP socket is closed too.
+      const tcpSocket = this.#byEndpoints.get(endpointsOf(socket))
+      if (tcpSocket !== undefined) this.#drop(tcpSocket, `the handshake has failed (${error.code ?? error.message})`)
       socket.destroy()
     })
     return certificates.tls
@@ -100,7 +104,9 @@ export class TlsListener {
     if (!this.#places.makeRoomFor(host, () => false)) return void socket.destroy()
     this.#places.take(socket, host)
     const late = (): void => this.#drop(socket, `the handshake took longer than ${limits.handshakeMs} ms`)
-    this.#handshakes.set(socket, { host, deadline: timers.after(limits.handshakeMs, late), isRefused: false })
+    const endpoints = endpointsOf(socket)
+    this.#byEndpoints.set(endpoints, socket)
+    this.#handshakes.set(socket, { host, endpoints, deadline: timers.after(limits.handshakeMs, late), isRefused: false })
     socket.once(
       'readable',
       timers.guard(() => this.#onFirstBytes(socket)),
@@ -118,8 +124,8 @@ export class TlsListener {
 
   #onSecure(socket: TLSSocket): void {
     const { admitsProbes, config, onClient } = this.#options
-    const tcpSocket = tcpSocketOf(socket)
-    if (!this.#handshakes.has(tcpSocket) || tcpSocket.destroyed) return void socket.destroy()
+    const tcpSocket = this.#byEndpoints.get(endpointsOf(socket))
+    if (tcpSocket === undefined || tcpSocket.destroyed) return void socket.destroy()
     const { raw, subject, valid_to: validTo } = socket.getPeerCertificate()
     if (raw === undefined) {
       if (config.text('tls-auth-clients') === 'yes' && !admitsProbes)
@@ -157,13 +163,16 @@ export class TlsListener {
 
   #forget(socket: Socket): void {
     const handshake = this.#handshakes.get(socket)
-    if (handshake !== undefined) this.#options.timers.cancel(handshake.deadline)
+    if (handshake !== undefined) {
+this.#options.timers.cancel(handshake.deadline)
+this.#byEndpoints.delete(handshake.endpoints)
+}
     this.#handshakes.delete(socket)
     this.#places.leave(socket)
   }
 }
 
-/** node:tls has no public way back to the socket that it was given. */
-function tcpSocketOf(socket: TLSSocket): Socket {
-  return (socket as unknown as { _parent: Socket })._parent
+/** Identifies a connection. node:tls has no public way to get from a TLS socket back to its TCP socket. */
+function endpointsOf({ localAddress, localPort, remoteAddress, remotePort }: Socket): string {
+  return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`
 }

@@ -10,8 +10,9 @@ import { Buffer } from 'node:buffer'
 import { constants } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import type { SecureContext, TLSSocket, TlsOptions } from 'node:tls'
-import { encryptsAtOnce, readInto, withView } from '../../resp/index.ts'
+import { withView } from '../../resp/index.ts'
 import type { Guard } from '../assertion.ts'
+import { socketIo } from '../tuning/sockets.ts'
 import type { Credentials, Tls } from './certificate-files.ts'
 import { frameOf, HeaderCodec, TLS_HANDSHAKE } from './frame.ts'
 import { nothing } from './link-ports.ts'
@@ -195,7 +196,7 @@ class TlsWire implements Wire {
   open(socket: TLSSocket, chunk: Buffer): void {
     this.#socket = socket
     this.binding = socket.exportKeyingMaterial(32, 'EXPORTER-Channel-Binding', nothing)
-    readInto(
+    socketIo.read(
       socket,
       chunk,
       this.#guard((bytes: Buffer, length: number) => this.isClosed || this.events!.onBytes(bytes, length)),
@@ -223,7 +224,7 @@ class TlsWire implements Wire {
       return false
     }
     this.#writesCount++
-    socket.write(encryptsAtOnce(socket) ? bytes : Buffer.from(bytes), this.#onWritten)
+    socket.write(socketIo.encryptsSynchronously(socket) ? bytes : Buffer.from(bytes), this.#onWritten)
     return true
   }
 

@@ -8,7 +8,7 @@
  */
 import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
-import { MEMORY_ENVIRONMENT } from '../../src/process/memory-environment.ts'
+import { MALLOC_ENVIRONMENT } from '../../src/tuning/malloc.ts'
 import type { ChildServer } from '../support/child-server.ts'
 import { MeshProcesses, type Place } from '../support/mesh-processes.ts'
 
@@ -51,7 +51,7 @@ try {
     mkdirSync(group)
     writeFileSync(`${group}/${limitFile}`, `${limitBytes}`)
   }
-  mesh = await MeshProcesses.start(3, ['--maxmemory-policy', policy], [], MEMORY_ENVIRONMENT, placeOf)
+  mesh = await MeshProcesses.start(3, ['--maxmemory-policy', policy], [], MALLOC_ENVIRONMENT, placeOf)
   const { server } = mesh.at(0)
   console.log(/maxmemory is [^"]+/.exec(server.output)?.[0])
   for (const valueBytes of [200, 4000, 100_000]) await overfill(server, valueBytes)

@@ -22,12 +22,8 @@ export function measureEmbedded(report: Report): void {
       target: 1,
     })
   try {
-    const { compile, run } = consumerProject(packed)
-    const measure = (): { importMs: number; nodesMs: number[] }[] =>
-      Array.from({ length: PROCESSES }, () => JSON.parse(run(['start-times.mjs'])))
-    const uncompiled = measure()
-    compile()
-    const runs = measure()
+    const { run } = consumerProject(packed)
+ const runs: { importMs: number; nodesMs: number[] }[] = Array.from({ length: PROCESSES }, () => JSON.parse(run(['start-times.mjs'])))
     add(
       'first startNode, which loads the node',
       runs.map(({ nodesMs }) => nodesMs[0]!),
@@ -46,11 +42,6 @@ export function measureEmbedded(report: Report): void {
     const startMs = performance.now()
     run([...VITEST, 'meshes'])
     add('vitest: 50 tests with a mesh of three each', [performance.now() - startMs], 30_000)
-    add(
-      'first startNode without a code cache',
-      uncompiled.map(({ nodesMs }) => nodesMs[0]!),
-      100,
-    )
   } finally {
     packed.remove()
   }

@@ -4,7 +4,7 @@
  * exits with 1 if one of them took 200 ms or more during an export. The line without an export shows the noise of the machine.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { MEMORY_ENVIRONMENT } from '../../src/process/memory-environment.ts'
+import { MALLOC_ENVIRONMENT } from '../../src/tuning/malloc.ts'
 import { MeshProcesses } from '../support/mesh-processes.ts'
 import { Prng } from '../support/prng.ts'
 import { addMixedKeys, clientOf, launch, outputOf, scratchFile, sendAll } from '../transfer/servers.ts'
@@ -17,7 +17,7 @@ const keyCount = Number(process.argv[2] ?? 1_000_000)
 process.env.HYPERCACHE_NODE = 'dist'
 const cleanups: (() => unknown)[] = []
 const cleanup = { after: (run: () => unknown) => void cleanups.push(run) }
-const mesh = await MeshProcesses.start(3, ['--placement', 'auto'], [], MEMORY_ENVIRONMENT)
+const mesh = await MeshProcesses.start(3, ['--placement', 'auto'], [], MALLOC_ENVIRONMENT)
 const [primary, replica] = await mesh.byRank()
 const random = new Prng(1)
 

@@ -15,6 +15,7 @@ import { MeshStatus } from '../../src/mesh/status.ts'
 import { Node } from '../../src/node/node.ts'
 import { freshId, systemPorts } from '../../src/process/system.ts'
 import { InProcessNetwork } from '../support/in-process-wires.ts'
+import { socketIo } from '../../src/tuning/sockets.ts'
 
 const HOST = '127.0.0.1'
 const [placement, ...ports] = process.argv.slice(2)
@@ -74,7 +75,7 @@ function makeNode(port: number, name: string): MeshNode {
 }
 
 async function serve({ node }: MeshNode): Promise<void> {
-  await startServer({
+  await startServer({ socketIo,
     hosts: [HOST],
     port: node.state.port,
     limits: node.serverLimits,

@@ -10,7 +10,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
-import { MEMORY_ENVIRONMENT } from '../../src/process/memory-environment.ts'
+import { MALLOC_ENVIRONMENT } from '../../src/tuning/malloc.ts'
 import { ChildServer, freePort, freePorts } from '../support/child-server.ts'
 import { figuresOf, MeshProcesses, type Place, SPREAD_FLAGS } from '../support/mesh-processes.ts'
 import { nodeCommand } from '../support/our-node.ts'
@@ -66,7 +66,7 @@ export function startNode(
     'hypercache',
     node,
     (port) => [program, 'start', '--port', String(port), '--bind', '127.0.0.1', ...flags],
-    { ...MEMORY_ENVIRONMENT, ...process.env },
+    { ...MALLOC_ENVIRONMENT, ...process.env },
   )
 }
 
@@ -98,7 +98,7 @@ async function startProcesses(
     launch: (command, [, ...words]) => [command, [program, ...words]],
   }
   const each = Array.from({ length: count }, (_, i) => [...(i === 0 ? firstFlags : []), ...ownFlags()])
-  const mesh = await MeshProcesses.start(count, flags, each, MEMORY_ENVIRONMENT, () => place)
+  const mesh = await MeshProcesses.start(count, flags, each, MALLOC_ENVIRONMENT, () => place)
   const servers = mesh.members.map(({ server }) => server)
   const ports = servers.map(({ port }) => port)
   return sideOf('mesh', servers, ports, () => quietMesh(ports))
@@ -191,7 +191,7 @@ export async function startSpreadInProcess(): Promise<Side> {
     'in-process mesh',
     process.execPath,
     (port) => [script, 'spread', ...[port, ...others].map(String)],
-    { ...process.env, ...MEMORY_ENVIRONMENT },
+    { ...process.env, ...MALLOC_ENVIRONMENT },
   )
   const ports = [server.port, ...others]
   await until(async () => {

@@ -2,7 +2,7 @@
  * node --import tsx test/bench/transfer.ts [KEYS]: after `npm run build`, moves a million mixed keys from each real server into a
  * default mesh of three and back, and then a working BullMQ queue. It prints what the commands print, and checks the digests.
  */
-import { MEMORY_ENVIRONMENT } from '../../src/process/memory-environment.ts'
+import { MALLOC_ENVIRONMENT } from '../../src/tuning/malloc.ts'
 import { MeshProcesses } from '../support/mesh-processes.ts'
 import { hasServer } from '../support/real-redis.ts'
 import { moveQueue } from '../transfer/moved-queue.ts'
@@ -20,7 +20,7 @@ import {
 process.env.HYPERCACHE_NODE = 'dist'
 const cleanups: (() => unknown)[] = []
 const cleanup = { after: (run: () => unknown) => void cleanups.push(run) }
-const mesh = await MeshProcesses.start(3, [], [], MEMORY_ENVIRONMENT)
+const mesh = await MeshProcesses.start(3, [], [], MALLOC_ENVIRONMENT)
 const node = (await mesh.byRank())[Number(process.env.RANK ?? 1)]!
 const ours = await clientOf(cleanup, node)
 try {

@@ -151,7 +151,7 @@ function quietPorts(): NodePorts {
     writeFile: () => {},
     sleepMs: () => {},
     lua: { engine: loadEngine, thread: null },
-    collectGarbage: (_, done) => done(),
+    collectGarbage: (done) => done(),
     stop: () => {},
   }
 }

@@ -84,7 +84,7 @@ export class NodeStage {
         this.sleptMs += ms
       },
       lua: { engine: loadEngine, thread: null },
-      collectGarbage: (_, done) => {
+      collectGarbage: (done) => {
         this.collections++
         done()
       },

@@ -63,7 +63,7 @@ test('no reference keeps the memory of removed keys', async () => {
   for (let look = 0; look < 2; look++) dropIdleSegments(space)
   // A weak reference keeps its target until the present turn is over.
   await new Promise((resolve) => setImmediate(resolve))
-  await new Promise<void>((resolve) => systemPorts(() => {}).collectGarbage(0, resolve))
+  await new Promise<void>((resolve) => systemPorts(() => {}).collectGarbage(resolve))
   const held = segments.flatMap((bytes, i) => (bytes.deref() === undefined ? [] : [i]))
   assert.deepEqual(held, [])
 })

@@ -43,7 +43,7 @@ export function buildImage(image: string): void {
   const program = join(image, 'package', JSON.parse(readText('package.json')).bin.hypercache)
   chmodSync(program, 0o755)
   symlinkSync(program, join(image, 'bin/hypercache'))
-  run(`PATH=${image}/bin:$PATH ${/^RUN (.*)$/m.exec(lastStage!)![1]}`)
+  run(`PATH=${image}/bin:$PATH ${/^RUN (hypercache .*)$/m.exec(lastStage!)![1]}`)
   writeFileSync(join(image, 'bin/node'), '')
   writeFileSync(join(image, 'etc/host.conf'), 'multi on\n')
   writeFileSync(join(image, 'etc/nsswitch.conf'), 'hosts: files\n')

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import test from 'node:test'
 import { loadConfig } from '../../src/config/index.ts'
-import { MEMORY_ENVIRONMENT } from '../../src/process/memory-environment.ts'
+import { GLIBC_TUNABLES } from '../../src/tuning/malloc.ts'
 import { ROOT } from '../tidy/source.ts'
 import { compose, SECRET_FILES, systemd } from './deployments.ts'
 
@@ -47,5 +47,5 @@ test('each deployment takes its five secrets from files, and its lines for TLS a
 
 test('the image and the unit tune the allocator as hypercache mesh does', () => {
   for (const deployment of [compose, systemd])
-    assert.equal(deployment(0, '').environment.GLIBC_TUNABLES, MEMORY_ENVIRONMENT.GLIBC_TUNABLES)
+    assert.equal(deployment(0, '').environment.GLIBC_TUNABLES, GLIBC_TUNABLES)
 })

@@ -22,6 +22,5 @@ export function consumerProject(packed: Packed) {
     return (stdout + stderr).trim()
   }
   const installed = (path: string): string => join(folder, 'node_modules/hypercache-mesh', path)
-  const compile = (): string => run([installed('dist/src/main.js'), 'compile'])
-  return { folder, installed, compile, run }
+  return { folder, installed, run }
 }

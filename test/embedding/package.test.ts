@@ -13,7 +13,7 @@ import { consumerProject, VITEST } from './consumer-project.ts'
 
 const packed = pack()
 after(() => packed.remove())
-const { folder, installed, compile, run } = consumerProject(packed)
+const { folder, installed, run } = consumerProject(packed)
 
 test('the package has few files, no sources, no native code, no bytecode and no dependencies', () => {
   assert.ok(
@@ -62,10 +62,8 @@ test('vitest runs many tests with a mesh each, two with fake timers, and the one
   assert.match(run(VITEST), new RegExp(`Tests +${sized(12, 50) + 3} passed`))
 })
 
-test('require starts a node, before and after hypercache compile', () => {
+test('require starts a node', () => {
   const code = "require('hypercache-mesh').startNode().then((node) => node.close(console.log(node.url)))"
-  assert.match(run(['-e', code]), /^redis:\/\/127\.0\.0\.1:\d+$/)
-  assert.match(compile(), /^saved \S+\.cache$/)
   assert.match(run(['-e', code]), /^redis:\/\/127\.0\.0\.1:\d+$/)
 })
 

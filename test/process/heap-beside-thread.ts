@@ -7,7 +7,7 @@ import { setImmediate } from 'node:timers/promises'
 import { getHeapSpaceStatistics } from 'node:v8'
 import { Worker } from 'node:worker_threads'
 import { collectGarbage } from '../../src/lua/runtime/v8.ts'
-import { boundGarbage } from '../../src/process/system.ts'
+import { limitHeapGrowth } from '../../src/tuning/heap.ts'
 
 const [OBJECTS, ALIVE] = [3_000_000, 50_000]
 
@@ -17,7 +17,7 @@ function youngBytesAfterWork(): number {
   return getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')!.space_size
 }
 
-boundGarbage()
+limitHeapGrowth()
 const bytes = youngBytesAfterWork()
 // A collection in the turn in which the thread gets its heap could double the space once. An empty space needs none.
 collectGarbage()

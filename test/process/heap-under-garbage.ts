@@ -7,7 +7,7 @@
  */
 import v8 from 'node:v8'
 import vm from 'node:vm'
-import { boundGarbage } from '../../src/process/system.ts'
+import { limitHeapGrowth } from '../../src/tuning/heap.ts'
 
 const [ALIVE, ROUNDS, ROUND_OBJECTS, LIFE_ROUNDS] = [500_000, 1500, 2000, 100]
 
@@ -15,7 +15,7 @@ function objects(count: number): object[] {
   return Array.from({ length: count }, (_, i) => ({ i, list: [i] }))
 }
 
-boundGarbage()
+limitHeapGrowth()
 v8.setFlagsFromString('--expose-gc')
 const alive = objects(ALIVE)
 vm.runInNewContext('gc')()

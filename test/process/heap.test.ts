@@ -15,8 +15,6 @@ import { startOurNode } from '../support/our-node.ts'
 const TIMES_MAX = 3.2
 /** For one client: the records of its subscriptions are garbage once it has unsubscribed. */
 const CHANNELS = 50_000
-/** Pages are never quite full. */
-const PAGES_MAX = 1.5
 
 function printed(child: string): unknown {
   const path = fileURLToPath(new URL(child, import.meta.url))
@@ -32,22 +30,13 @@ test('the space for young objects keeps its size while a thread starts, and afte
   assert.equal(printed('heap-beside-thread.ts'), 1)
 })
 
-test('a purge compacts live data, so that sparse pages go back to the system', () => {
-  const times = Number(printed('heap-in-pieces.ts'))
-  assert.ok(times >= 1 && times < PAGES_MAX, `${times} times`)
-})
-
-test('optimised code survives a purge and the first request that arrives in two pieces', () => {
-  assert.deepEqual(printed('code-after-events.ts'), { before: true, purge: true, pieces: true })
-})
-
-test('requests for a collection that come while one runs share the next one', async () => {
+test('concurrent garbage collection requests share one collection', async () => {
   const { collectGarbage } = systemPorts(() => {})
   let count = 0
   const done = (): number => count++
-  for (let i = 0; i < 100_000; i++) collectGarbage(Infinity, done)
-  await new Promise<void>((resolve) => collectGarbage(Infinity, resolve))
-  assert.equal(count, 2)
+  for (let i = 0; i < 100_000; i++) collectGarbage(done)
+  await new Promise<void>((resolve) => collectGarbage(resolve))
+  assert.equal(count, 1)
 })
 
 test('MEMORY PURGE shrinks the heap to its live data', async () => {

@@ -13,6 +13,7 @@ import {
   type ServerOptions,
   startServer,
 } from '../../resp/index.ts'
+import { socketIo } from '../../src/tuning/sockets.ts'
 
 const NEVER_MS = 2 ** 31 - 1
 
@@ -49,6 +50,7 @@ async function listen(change: Partial<ServerOptions> = {}) {
     }),
     ...change,
   }
+  options.socketIo = socketIo
   const server = await startServer(options)
   return { server, limits, stats, errors, host: '127.0.0.1', port: server.port }
 }

@@ -332,7 +332,7 @@ function nodePortsOf(ports: GossipPorts): NodePorts {
     writeFile() {},
     sleepMs() {},
     lua: { engine: () => scriptEngine, thread: null },
-    collectGarbage: (_, done) => done(),
+    collectGarbage: (done) => done(),
     stop() {},
   }
 }

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createSecureContext } from 'node:tls'
-import { MEMORY_ENVIRONMENT } from '../../src/process/memory-environment.ts'
+import { GLIBC_TUNABLES } from '../../src/tuning/malloc.ts'
 import { Authority, CertificateFiles } from '../support/certificates.ts'
 import { freePorts } from '../support/child-server.ts'
 import { type MeshMember, MeshProcesses, PLACEMENT_FLAGS, type Placement } from '../support/mesh-processes.ts'
@@ -50,7 +50,7 @@ const CALM_MS = 60_000
  * like a leak, and a small leak would be invisible.
  */
 const SMALL_PAGES = {
-  GLIBC_TUNABLES: MEMORY_ENVIRONMENT.GLIBC_TUNABLES!.replace('hugetlb=1', 'hugetlb=0'),
+  GLIBC_TUNABLES: GLIBC_TUNABLES.replace('hugetlb=1', 'hugetlb=0'),
 }
 /** A shorter run shows nothing about memory: it has no preparation, and only a share of it is warm-up. */
 const LONG_MINUTES_MIN = 15

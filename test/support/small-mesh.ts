@@ -6,7 +6,7 @@ import net from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { MEMORY_ENVIRONMENT } from '../../src/process/memory-environment.ts'
+import { MALLOC_ENVIRONMENT } from '../../src/tuning/malloc.ts'
 import { MemoryWatcher } from './memory-watcher.ts'
 import { type MeshMember, MeshProcesses } from './mesh-processes.ts'
 import { encodeRequest, type Reply } from './reply.ts'
@@ -40,7 +40,7 @@ export class SmallMesh {
     const folders = [1, 2, 3].map((number) => mkdtempSync(join(root, `${number}-`)))
     const flags = ['--placement', placement, '--maxmemory', '128mb', '--appendonly', 'yes']
     const ownFlags = folders.map((folder) => ['--dir', folder])
-    const small = new SmallMesh(await MeshProcesses.start(3, flags, ownFlags, MEMORY_ENVIRONMENT), folders)
+    const small = new SmallMesh(await MeshProcesses.start(3, flags, ownFlags, MALLOC_ENVIRONMENT), folders)
     t.after(async () => {
       small.watcher.stop()
       await small.mesh.kill()

@@ -231,3 +231,9 @@ test('handshakes that never end are limited in number, and keep no client out', 
   assert.equal(await textOf(connect(authority.issue())), 'name: ')
   assert.match(warnings.join('\n'), /^[^\n]*too many handshakes[^\n]*$/)
 })
+
+test('a failed handshake is logged with the client address and the OpenSSL error', async (t) => {
+  const { connect, warnings } = await portOf(t, { 'tls-protocols': 'TLSv1.3' })
+  await textOf(connect({ maxVersion: 'TLSv1.2' }))
+  assert.match(warnings.join('\n'), /127\.0\.0\.1.*ERR_SSL_UNSUPPORTED_PROTOCOL/)
+})

@@ -169,12 +169,12 @@ function purge({ mayBlock, node, reply, session, space }: Call): void {
   for (let look = 0; look < 2; look++) dropIdleSegments(space)
   emptyLargePool()
   if (!mayBlock || session.isProxied) {
-    node.ports.collectGarbage(0, nobodyWaits)
+    node.ports.collectGarbage(nobodyWaits)
     return reply.ok()
   }
   const place = new ReplyPlaceholder(session)
   place.hold()
-  node.ports.collectGarbage(0, () => place.fill(Buffer.from('+OK\r\n')))
+  node.ports.collectGarbage(() => place.fill(Buffer.from('+OK\r\n')))
 }
 
 function help(call: Call): void {

@@ -59,11 +59,6 @@ export class StringBuilder {
   }
 }
 
-/** The method behind `toString('latin1')`, without its checks. */
-interface Latin1Buffer {
-  latin1Slice(start: number, end: number): string
-}
-
 export function textOfBytes(bytes: Buffer, start: number, end: number): string {
   const length = end - start
   if (length <= 3) {
@@ -74,7 +69,7 @@ export function textOfBytes(bytes: Buffer, start: number, end: number): string {
   if (length <= SHORT_LENGTH_MAX && start + SHORT_LENGTH_MAX <= bytes.length)
     return shortText(bytes, start).slice(0, length)
   charge(length)
-  if (length <= PIECE_BYTES) return (bytes as unknown as Latin1Buffer).latin1Slice(start, end)
+  if (length <= PIECE_BYTES) return bytes.toString('latin1', start, end)
   const pieces: string[] = []
   for (let at = start; at < end; at += PIECE_BYTES)
     pieces.push(bytes.toString('latin1', at, Math.min(end, at + PIECE_BYTES)))

@@ -7,7 +7,7 @@
  * elements are returned in the order of their hashes. A simpler hash would reveal its secret: an attacker could then
  * choose keys that all have the same hash, and each request would walk over all of them.
  */
-export const SLOT_COUNT = 16384
+export const SLOT_COUNT: number = typeof BUILD_SLOT_COUNT === 'number' ? BUILD_SLOT_COUNT : 16384
 
 /**
  * Four tables instead of one (slicing by four): a step takes four bytes whose look-ups do not wait for each other, and

@@ -225,7 +225,7 @@ export class Pages {
     let segment = 1
     while (segment < this.bytes.length && this.bytes[segment]!.length !== 0) segment++
     if (segment === SEGMENTS_MAX) throw new Error('pages: out of address space')
-    this.#add(segment, SEGMENT_BYTES)
+    this.#add(segment, typeof BUILD_SEGMENT_BYTES === 'number' ? BUILD_SEGMENT_BYTES : SEGMENT_BYTES)
     return segment * this.#pagesEach
   }
 

@@ -2,10 +2,12 @@
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import type { AddressInfo } from 'node:net'
+import type { AddressInfo, Socket } from 'node:net'
 import test, { type TestContext } from 'node:test'
 import { connect, createServer, type TLSSocket } from 'node:tls'
-import { encryptsAtOnce, readInto } from '../../resp/index.ts'
+import { NO_DESCRIPTOR, standardSocketIo } from '../../resp/index.ts'
+import { tunedSocketIo } from '../../src/tuning/sockets.ts'
+import { PassThrough } from 'node:stream'
 import { selfSigned } from '../support/certificates.ts'
 
 async function connected(context: TestContext): Promise<[accepted: TLSSocket, dialled: TLSSocket]> {
@@ -23,7 +25,7 @@ test('an accepted TLS socket reads into the given buffer, in pieces of its size,
   const [accepted, dialled] = await connected(context)
   const chunk = Buffer.allocUnsafeSlow(4)
   const pieces: [string, boolean][] = []
-  readInto(accepted, chunk, (bytes, length) =>
+  tunedSocketIo.read(accepted, chunk, (bytes, length) =>
     pieces.push([bytes.toString('utf8', 0, length), bytes.buffer === chunk.buffer]),
   )
   dialled.end('abcdef')
@@ -39,7 +41,7 @@ test('bytes that wait in the stream come before the later ones', async (context)
   dialled.write('first ')
   await once(accepted, 'readable')
   let text = ''
-  readInto(
+  tunedSocketIo.read(
     accepted,
     Buffer.allocUnsafeSlow(64),
     (bytes, length) => (text += bytes.toString('utf8', 0, length)),
@@ -54,10 +56,21 @@ test('bytes that wait in the stream come before the later ones', async (context)
 test('the bytes of a write that is encrypted at once may be changed as soon as the call returns', async (context) => {
   const [accepted, dialled] = await connected(context)
   const bytes = Buffer.alloc(300_000, 'a')
-  assert.equal(encryptsAtOnce(accepted), true)
+  assert.equal(tunedSocketIo.encryptsSynchronously(accepted), true)
   accepted.write(bytes)
   bytes.fill('b')
-  assert.equal(encryptsAtOnce(accepted), false)
+  assert.equal(tunedSocketIo.encryptsSynchronously(accepted), false)
   accepted.end()
   assert.ok(Buffer.concat(await dialled.toArray()).equals(Buffer.alloc(300_000, 'a')))
+})
+
+test('both implementations work on a stream that lacks the private APIs', async () => {
+  for (const io of [standardSocketIo, tunedSocketIo]) {
+    const socket = new PassThrough() as unknown as Socket
+    let text = ''
+    io.read(socket, Buffer.alloc(4), (bytes, length) => (text += bytes.toString('utf8', 0, length)))
+    await once(socket.end('abcdef'), 'end')
+    assert.equal(text, 'abcdef')
+    assert.equal(io.descriptorOf(socket), NO_DESCRIPTOR)
+  }
 })
