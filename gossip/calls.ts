@@ -1,14 +1,14 @@
 /**
- * Calls [Machine]: a member keeps calling the addresses at which a node is missing: silent seeds, members that do not answer,
- * and former members.
+ * Periodically sends beacons to the addresses of missing nodes: unreachable seeds, unresponsive members and former
+ * members.
  *
- * A node that restarts without seeds knows no mesh, and founds one after `loneMs`. Calls come so often that it hears of its
- * mesh before that. A call is a small datagram; now and then it also goes by stream, which opens a link. Calls are also how
- * two meshes notice each other. While there is nobody to call, no timer runs.
+ * A node that restarts without seeds knows no mesh and bootstraps a new one after `loneMs`. Beacons are frequent enough
+ * that it discovers its existing mesh first. They are also how two meshes discover each other. A beacon is a small
+ * datagram, and is occasionally also sent by stream, which opens a link. No timer runs while there are no targets.
  *
- * A machine that loses power may be back before anybody has missed it. So a member without seeds is called all the time. It gets
- * only the second half of a call, the reply, which a member ignores. A stream would not help: TCP sends ever more rarely to a
- * machine that is off.
+ * A machine that loses power may be back before its failure is detected, so members without seeds get beacons
+ * continuously. Those are flagged as replies, which a member ignores. A stream would not help, because TCP backs off
+ * its retransmissions while the machine is off.
  */
 import type { Life } from './life.ts'
 import type { MembershipTimings } from './membership-timings.ts'
@@ -22,25 +22,25 @@ export const CALL_ROWS: readonly MessageRow[] = [{ kind: CALL, name: 'call', fie
 
 export interface CallPorts extends Timing, Pick<RandomSource, 'random'> {
   readonly messenger: PackingMessenger
-  /** Undefined: this node runs no more. */
+  /** The current generation, or undefined if this node is not running. */
   life(): Life | undefined
   silentSeeds(): readonly Address[]
   seedless(): readonly Address[]
 }
 
 export const CALLED_MAX = 16
-/** In a larger mesh each member makes only a share of the calls. */
+/** In a larger mesh, members skip rounds at random so that about this many send in each. */
 const CALLERS_MAX = 8
 const STREAM_EVERY_MS = 2000
-/** A node that has left in good order mostly restarts at once, or never. */
+/** How long to send beacons to a node that left gracefully. It usually restarts promptly or never. */
 const LEFT_CALLED_MS = 3_600_000
 
 export class Calls {
-  /** Datagrams do not arrive in this network, so each call goes by stream. */
+  /** Set while UDP is blocked, so that every beacon is also sent by stream. */
   areStreamsNeeded = false
   readonly #ports: CallPorts
   readonly #timings: MembershipTimings
-  /** Addresses that are called for a while, with the end of that time. */
+  /** Temporary targets and their expiry times. */
   readonly #added = new Map<Address, number>()
   #called: readonly Address[] = []
   #isArmed = false
@@ -66,7 +66,7 @@ export class Calls {
     this.#added.delete(address)
   }
 
-  /** A node may be missing now. */
+  /** Starts the beacon timer if there are any targets. */
   look(): void {
     if (this.#isArmed) return
     const life = this.#ports.life()
@@ -90,7 +90,7 @@ export class Calls {
     if (isStream) this.#streamedMs = nowMs
     this.#called = this.#missing(life)
     for (const address of this.#called) {
-      // Without broadcasts: each is sent only a few times, and nobody may listen there.
+      // Do not piggyback broadcasts: their transmit count is limited, and the target may be down.
       messenger.sendPacked(address, [[CALL, false]])
       if (isStream) messenger.sendReliably(address, [CALL, false])
     }
@@ -105,7 +105,7 @@ export class Calls {
     const nowMs = this.#ports.monotonicMs()
     for (const [address, untilMs] of this.#added) if (nowMs > untilMs) this.#added.delete(address)
     const missing = [...this.#added.keys()]
-    // A node in no mesh asks its seeds by itself (seeking.ts).
+    // A non-member contacts its seeds through discovery (seeking.ts).
     if (!agreement.isMember) return missing
     missing.push(...this.#ports.silentSeeds())
     const isAlive = (id: string): boolean => swim.get(id)?.liveness === 'alive'

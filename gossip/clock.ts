@@ -1,10 +1,9 @@
 /**
- * Clock [Adapter]: the monotonic clock of this process, in milliseconds. It never goes back, and its full seconds match those
- * of the wall clock.
+ * The process's monotonic clock, in milliseconds, offset so that its second boundaries line up with the wall clock's.
  *
- * Periodic work is due at multiples of its interval (rounds.ts), so all members of a mesh send their heartbeats at the same
- * moment. An idle node then reads incoming heartbeats in the same wake-up in which it sends its own. Correctness does not
- * depend on this: where wall clocks differ, a node only wakes up more often.
+ * Periodic work runs at multiples of its interval (rounds.ts), so all members send their heartbeats at the same moment,
+ * and an idle node sends and receives them in a single wakeup. Correctness does not depend on this: clock skew only
+ * causes extra wakeups.
  */
 import { performance } from 'node:perf_hooks'
 

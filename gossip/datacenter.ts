@@ -1,6 +1,6 @@
 /**
- * Data centres [Rule]: a member with the role `dc-<name>` is in the data centre of that name. Placement, heartbeats and
- * gossip ask here, because a member record has no other field for its location.
+ * Data center helpers for placement, heartbeats and gossip. A member's data center is given by its `dc-<name>` role,
+ * since member records have no location field.
  */
 
 export const DC_ROLE_PREFIX = 'dc-'
@@ -34,17 +34,17 @@ export function partitionByDc<M extends HasRoles>(members: readonly M[], local: 
 }
 
 export interface CrossDcSettings {
-  /** Slower than inside a data centre, because the link is long and shared. */
+  /** Longer than within a data center, because the link is slow and shared. */
   readonly heartbeatMs: number
-  /** Silence across data centres that does not raise suspicion yet. */
+  /** How long a peer in another data center may be silent before it is suspected. */
   readonly acceptablePauseMs: number
   /** How many members of each side monitor the other side. */
   readonly monitoredCount: number
-  /** The share of all gossip that goes to another data centre. */
+  /** Fraction of gossip sent to other data centers. */
   readonly gossipProbability: number
 }
 
-/** Pekko's reference values (its multi-data-center section). atomr has 5 s and 30 s for the two times. */
+/** Pekko's multi-data-center defaults. atomr uses 5 s and 30 s for the two durations. */
 export const CROSS_DC_DEFAULTS: CrossDcSettings = {
   heartbeatMs: 3000,
   acceptablePauseMs: 10_000,

@@ -1,9 +1,9 @@
 /**
- * Membership events [Data + machine]: changes in the liveness of members, and the event bus that delivers them.
+ * Member liveness events and the event bus that delivers them.
  *
- * The bus is synchronous. Listeners are called in the order in which they subscribed, and all listeners see the events in
- * the same order: an event emitted by a listener waits until the current event was delivered to all. A listener may
- * subscribe, dispose, emit and throw without harm to the other listeners.
+ * The bus is synchronous and calls listeners in subscription order. All listeners see events in the same order, because
+ * an event emitted from a listener is queued until the current one has been fully delivered. A listener may subscribe,
+ * dispose, emit or throw without affecting other listeners.
  */
 import type { MemberRecord } from './member.ts'
 
@@ -22,19 +22,16 @@ export interface MembershipEvent<Type extends MembershipEventType = MembershipEv
   readonly id: string
   /** The newest record of the member, if known. */
   readonly record?: MemberRecord | undefined
-  /** Wall-clock time of the event, for people and logs. */
+  /** Wall-clock time of the event, for display and logging. */
   readonly wallMs?: number | undefined
 }
 
-/** More subscribers than this are a leak in the embedding program: `subscribe` throws. */
+/** More subscribers than this indicate a leak in the application, so `subscribe` throws. */
 export const SUBSCRIBERS_COUNT_MAX = 1024
-/** Limit for listeners that emit events in reply to events without end; further events are dropped and counted. */
+/** Guards against listeners that emit events in an endless loop. Further events are dropped and counted. */
 export const CHAINED_EVENTS_COUNT_MAX = 16_384
 
-/**
- * The well-known symbol if the runtime has it, so that `using subscription = ...` works; it is never added to a global
- * object.
- */
+/** Uses the well-known symbol if the runtime has it, so that `using subscription = ...` works. No global is polyfilled. */
 const DISPOSE: typeof Symbol.dispose = Symbol.dispose ?? Symbol.for('Symbol.dispose')
 
 export interface Subscription extends Disposable {
@@ -50,7 +47,10 @@ export interface SubscribeOptions<E> {
 
 export interface EventBusOptions<E> {
   readonly subscribersCountMax?: number
-  /** Called with errors thrown by a listener or its filter. What it throws itself goes to the caller of `emit`. */
+  /**
+   * Called with errors thrown by a listener or its filter. Errors thrown by this callback propagate to the caller of
+   * `emit`.
+   */
   readonly onListenerError?: (error: unknown, event: E) => void
 }
 
@@ -60,7 +60,7 @@ export class EventBus<E> {
   private readonly onListenerError: ((error: unknown, event: E) => void) | undefined
   private subscribers: Subscriber<E>[] = []
   private activeCount = 0
-  /** Events that wait until the current event was delivered to all listeners. */
+  /** Events queued until the current event has been delivered to all listeners. */
   private readonly waiting: E[] = []
   private isDelivering = false
 
@@ -101,7 +101,7 @@ export class EventBus<E> {
     this.isDelivering = true
     try {
       this.deliver(event)
-      // The list only grows meanwhile, so its limit also bounds the length of a chain.
+      // The queue never shrinks during this loop, so its size limit also bounds the length of an event chain.
       for (let at = 0; at < this.waiting.length; at++) this.deliver(this.waiting[at]!)
     } finally {
       this.waiting.length = 0

@@ -1,8 +1,8 @@
 /**
- * Gossip [Data]: the public names of the membership library: a Membership, its events and the ports it needs, and the checks
- * of MessagePack bytes and fields, which other messages between nodes need as well.
+ * Public API of the membership library: Membership, its events and ports, and the MessagePack and field validators that
+ * other inter-node protocols also use.
  *
- * Other folders import from this file only. The library has no notion of keys, commands or the cache.
+ * Other directories must import from this file only. The library knows nothing about keys, commands or the cache.
  */
 /// <reference types="node" preserve="true" />
 /// <reference lib="esnext.disposable" preserve="true" />

@@ -1,9 +1,9 @@
 /**
- * Life [Machine]: one life (birth) of this node in the mesh, with its own SWIM, agreement and split-brain resolver.
+ * One generation of the local node, with its own SWIM instance, membership agreement and split-brain resolver.
  *
- * A node that was downed or removed may only come back as a new member. So these machines live exactly as long as one
- * birth, and everything the former life believed is dropped with them. Information flows from SWIM to the agreement and
- * from there to the resolver; removals flow back.
+ * A node that was downed or removed can rejoin only as a new member with a higher `birth`, so these components and all
+ * their state are discarded when the generation ends. Information flows from SWIM to the agreement and on to the
+ * resolver. Removals flow back.
  */
 import { Agreement } from './agreement/agreement.ts'
 import type { AgreementConfig } from './agreement/config.ts'
@@ -35,12 +35,12 @@ export interface LifeSettings {
 
 export interface LifeHooks {
   emit(event: GossipEvent): void
-  /** Did this mesh end for this node in a former life? */
+  /** True if a previous generation of this node abandoned that mesh. */
   isOver(state: MeshState): boolean
   formerState(): MeshState
-  /** This peer is in no mesh either. */
+  /** Called when neither the peer nor this node has a mesh state. */
   onNothingHeld(peerId: string): void
-  /** Called once at the end of this life: it was downed or removed, or has finished leaving. */
+  /** Called when this generation has been downed or removed, or has finished leaving. */
   onEnded(): void
 }
 
@@ -55,16 +55,16 @@ export class Life {
   readonly #ports: Timing & RandomSource
   readonly #hooks: LifeHooks
   readonly #views: ViewTaker
-  /** Node id by address, for the messenger; members known to this life only. */
+  /** Node id by address, for the messenger. Contains only members known to this generation. */
   readonly #idByAddress: Map<Address, string>
   /**
-   * Members that are dead or have left, also those that SWIM has forgotten since. Nearly always empty, so look-ups are
-   * free.
+   * Members that are dead or have left, including those SWIM has since evicted. Almost always empty, so lookups are
+   * cheap.
    */
   readonly #silent: Set<string>
   /**
-   * Addresses of evicted members, newest last. They stay known, so that a member that is still alive there can be sent the
-   * complete state.
+   * Addresses of evicted members, newest last. Kept so that an evicted member that is still alive can be sent the full
+   * state.
    */
   readonly #farewells: Set<Address>
   readonly #book: SplitBrainSettings['compat']
@@ -72,7 +72,7 @@ export class Life {
   #isOver: boolean
   #lookedAt: MeshState['reachability'] | undefined
   #isWhole: boolean
-  /** The last member list of the agreement of which SWIM knew every member. */
+  /** The last agreed member list whose members were all known to SWIM. */
   #metMembers: MeshState['members'] | undefined
 
   constructor(
@@ -115,7 +115,7 @@ export class Life {
     return this.#isOver
   }
 
-  /** All alive nodes are members, and all members agree on the state. */
+  /** True if all live nodes are reachable members and the state has converged. */
   get isRecovered(): boolean {
     const { agreement, swim } = this
     const areTheSame = swim.aliveCount === agreement.state.members.size
@@ -163,8 +163,8 @@ export class Life {
   }
 
   /**
-   * A member that has sent its leave message is not waited for and is no split brain: the leader downs it at once. If the
-   * former leader has left, its successor does so on the next tick.
+   * A member that announced its departure is not a partition, so the leader downs it immediately. If the leader itself
+   * has left, its successor does this on the next tick.
    */
   #dismiss(): void {
     if (this.#silent.size === 0 || this.agreement.leaderId !== this.swim.self.id) return
@@ -173,8 +173,8 @@ export class Life {
   }
 
   /**
-   * Gossip may miss a member (SWIM 4.1). A member unknown to SWIM is neither probed nor informed of failures. So ask one
-   * such member per tick for its member list, until SWIM knows all agreed members.
+   * Gossip may miss a member (SWIM 4.1), and a member unknown to SWIM is neither probed nor notified of failures.
+   * Request the member list from one such member per tick until SWIM knows all agreed members.
    */
   #meetMembers(): void {
     const { members } = this.agreement.state
@@ -246,8 +246,8 @@ export class Life {
   }
 
   #onAgreed(event: AgreementEvent): void {
-    // The agreement may be faster than the suspicion timeout here: end the suspicion first, so that listeners see the death
-    // before the downing.
+    // The agreement may down a member before the local suspicion times out. End the suspicion first, so that listeners
+    // see `peer_dead` before `member_downed`.
     if (event.type === 'member_downed') this.#endSuspicion(event.member.id, event.member.birth)
     this.#hooks.emit(event)
     if (event.type === 'self_downed' || event.type === 'self_removed') this.#hooks.onEnded()
@@ -258,7 +258,7 @@ export class Life {
     if (this.swim.get(id)?.record.birth === birth) this.swim.endSuspicion(id)
   }
 
-  /** SWIM forgets a member that the agreement removed, unless a newer life of it is known. */
+  /** Evicts a removed member from SWIM, unless a newer generation of it is known. */
   #evict(id: string, birth: number): void {
     const view = this.swim.get(id)
     if (view === undefined) this.#silent.delete(id)
@@ -279,7 +279,7 @@ export class Life {
     }
   }
 
-  /** Is the node at this address reachable by streams only, and not by datagrams? */
+  /** True if the node at this address is reachable by stream but not by datagram. */
   #isUdpBlocked(address: Address): boolean {
     return this.swim.isUdpBlocked(this.#idByAddress.get(address) ?? '')
   }

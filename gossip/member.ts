@@ -1,28 +1,28 @@
 /**
- * Member [Data + rule]: the record of a member, and which of two records of the same member is newer.
+ * Defines the member record and how two records of the same member are ordered.
  *
- * An id names a node for good. A birth names one life of its process. An incarnation counts the member's own refutations of
- * rumours within that life. Only the member itself raises birth and incarnation, so the higher pair is always newer.
- * Liveness (do others receive its messages?) and status (its role in the agreed state) are separate facts and are never
- * mixed.
+ * `id` identifies a node permanently. `birth` is its generation number, which increases on every restart or rejoin.
+ * `incarnation` counts the rumors it has refuted within that generation. Only the member itself increases these two, so
+ * the higher pair is always newer. Liveness (whether others can reach it) and status (its lifecycle stage in the agreed
+ * state) are tracked separately.
  */
 import type { Address } from './ports.ts'
 
-/** One node's belief about another: SWIM 3.2, with memberlist's `left`. */
+/** One node's view of another: SWIM 3.2, plus memberlist's `left`. */
 export type Liveness = 'alive' | 'suspect' | 'dead' | 'left'
 
-/** What a member says about itself. Records are immutable: an update replaces the record. */
+/** The information a member advertises about itself. Immutable: an update replaces the record. */
 export interface MemberRecord {
   /** Stable across restarts, 1 to ID_BYTES_MAX bytes of printable ASCII. */
   readonly id: string
-  /** Wall-clock milliseconds at the start of this life, raised above every earlier life that is still remembered. */
+  /** Generation number: the wall-clock start time in milliseconds, raised above every known earlier generation. */
   readonly birth: number
-  /** Raised by the member alone, to refute a rumour about itself. */
+  /** Incremented only by the member itself, to refute a rumor. */
   readonly incarnation: number
   readonly address: Address
-  /** Sorted, distinct; a role `dc-<name>` names the data centre. */
+  /** Sorted and distinct. A `dc-<name>` role sets the data center. */
   readonly roles: readonly string[]
-  /** Opaque data of the embedding program, known to all members. */
+  /** Opaque application data, gossiped to all members. */
   readonly meta: Uint8Array
 }
 
@@ -30,16 +30,16 @@ export const ID_BYTES_MAX = 64
 export const ADDRESS_BYTES_MAX = 280
 export const ROLES_COUNT_MAX = 16
 export const ROLE_BYTES_MAX = 64
-/** memberlist's limit: a record has to travel inside one datagram. */
+/** memberlist's limit. A record must fit in one datagram. */
 export const META_BYTES_MAX = 512
 
-/** One life of one member. */
+/** Identifies one generation of a member. */
 export interface Life {
   readonly id: string
   readonly birth: number
 }
 
-/** Below zero if `a` is the older record of the same id. */
+/** Negative if `a` is the older of two records with the same id. */
 export function compareLife(
   a: { readonly birth: number; readonly incarnation: number },
   b: { readonly birth: number; readonly incarnation: number },

@@ -1,31 +1,31 @@
 /**
- * Gossip events [Data]: the union of all events of a membership: changes of peers, of the agreed state and of this node.
- * One bus delivers them in one order, so that a listener sees a peer die before it sees the peer downed.
+ * The union of all events a Membership emits about peers, the agreed state and the local node. A single bus delivers
+ * them in order, so a listener sees a peer die before it sees the peer downed.
  */
 import type { AgreementEvent } from './agreement/events.ts'
 import type { MembershipEvent } from './events.ts'
 import type { MemberRecord } from './member.ts'
 import type { Decision } from './split-brain/decision.ts'
 
-/** Datagrams to a member are lost while streams arrive, or datagrams arrive again. */
+/** Datagrams to a member are being lost although streams work, or are getting through again. */
 export interface UdpPathEvent {
   readonly type: 'udp_blocked' | 'udp_restored'
   readonly id: string
 }
 
-/** The split-brain resolver of this node has decided. */
+/** The local split-brain resolver made a decision. */
 export interface SplitBrainEvent {
   readonly type: 'split_brain_decided'
   readonly decision: Decision
 }
 
-/** This process continues as a new life of the same node; the mesh has ended the former one. */
+/** The previous generation ended, and this process continues as a new generation of the same node. */
 export interface RebornEvent {
   readonly type: 'self_reborn'
   readonly record: MemberRecord
 }
 
-/** This node has founded a mesh, or has heard of the one to join. With a former mesh, all that it knew of that one is void. */
+/** This node bootstrapped a mesh or discovered one to join. Any state from a previous mesh is now invalid. */
 export interface MeshChangedEvent {
   readonly type: 'mesh_changed'
   readonly meshId: number
@@ -38,13 +38,13 @@ export interface IdConflictEvent {
   readonly record: MemberRecord
 }
 
-/** The sealing key has sealed as many packets as one key should: rotate it. */
+/** The encryption key has reached its safe usage limit and should be rotated. */
 export interface KeyWornEvent {
   readonly type: 'key_worn'
   readonly keyId: string
 }
 
-/** This node has finished leaving: its membership is silent from now on. */
+/** This node has finished leaving. No further messages or events follow. */
 export interface LeftEvent {
   readonly type: 'self_left'
 }

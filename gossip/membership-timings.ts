@@ -1,28 +1,31 @@
 /**
- * Membership timings [Data]: how long a membership waits before it founds a mesh, gives up on one, or cuts a step short.
+ * Intervals and timeouts for discovering, bootstrapping, leaving and abandoning a mesh.
  */
 export interface MembershipTimings {
   readonly tickMs: number
-  /** The tick while members join, leave or disagree, so that the result of a probe is used before the next probe. */
+  /**
+   * Shorter tick used while members are joining, leaving or unconverged, so that a probe result is used before the next
+   * probe.
+   */
   readonly hastyTickMs: number
   /**
-   * How long a node listens for a mesh before it founds one together with all other seeds, which are in no mesh either.
-   * Longer than the heartbeat interval, so that members that are no seeds are heard too.
+   * How long to listen for an existing mesh before bootstrapping, when all seeds are present and none is in a mesh.
+   * Longer than the heartbeat interval, so that non-seed members are detected too.
    */
   readonly seedsHeardMs: number
-  /** How long a node without other seeds listens for the calls of a mesh before it founds one. */
+  /** How long a node with no other seeds listens for beacons from an existing mesh before bootstrapping. */
   readonly loneMs: number
-  /** Interval at which a member calls the addresses of missing nodes: at least twice within `loneMs`. */
+  /** Interval between beacons to missing nodes. At most half of `loneMs`. */
   readonly callMs: number
   /** Time to wait for an existing mesh and for missing seeds. */
   readonly seedTimeoutMs: number
-  /** Interval at which a node in no mesh asks the nodes it knows for theirs. */
+  /** Interval at which a node without a mesh queries known nodes for theirs. */
   readonly seekingMs: number
-  /** Time limit for an orderly leave; then the node sends its leave message at once. */
+  /** Timeout for a graceful leave, after which the node sends its leave message without waiting to be removed. */
   readonly leaveTimeoutMs: number
-  /** Pause between a life that was downed or removed and the next one. */
+  /** Delay before a downed or removed node starts a new generation. */
   readonly rebirthDelayMs: number
-  /** How long a majority of removed nodes looks for its mesh before it founds another. */
+  /** How long a majority of removed nodes searches for its mesh before bootstrapping it again. */
   readonly refoundAfterMs: number
   /** How long a mesh may be silent, or without any up member, before nodes stop waiting to join it. */
   readonly desertedMsMax: number

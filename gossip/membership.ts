@@ -1,9 +1,9 @@
 /**
- * Membership [Machine]: the main class of the library: which nodes are alive, which are members, and messages to them.
+ * The library's main class. Tracks which nodes are alive and which are members, and sends messages to them.
  *
- * This object outlives the single lives of its node. It owns what stays (the messenger with its keys, the event bus, the
- * seeds, the id of its mesh) and starts a new life when the mesh has downed or removed the old one. Bytes go in and out through
- * ports, and every change is an event on the bus.
+ * A Membership outlives the node's generations. It owns the long-lived state (messenger and keys, event bus, seeds,
+ * mesh id) and starts a new generation when the mesh downs or removes the current one. All I/O goes through ports, and
+ * every change is emitted on the event bus.
  */
 import { EMPTY_STATE, latestBirthOf, limitRemovals, removalTimeMs } from './agreement/merge.ts'
 import type { MeshState } from './agreement/mesh-state.ts'
@@ -47,56 +47,56 @@ export interface MembershipOptions {
   readonly agreement?: LifeSettings['agreement']
   readonly splitBrain?: SplitBrainSettings
   readonly lease?: LifeSettings['lease']
-  /** Direct heartbeats beside the probes, to all peers or to `sampleCount` peers at a time. Default: none. */
+  /** Direct heartbeats in addition to probes, sent to all peers or to `sampleCount` peers at a time. Default: none. */
   readonly heartbeats?: Partial<MonitorConfig>
   /** See MonitorPorts.onMissed. */
   readonly onHeartbeatMissed?: (id: string) => void
-  /** Keys of 16, 24 or 32 bytes, the sealing key first. Without keys only the mesh name keeps strangers out. */
+  /** Keys of 16, 24 or 32 bytes. The first is used to encrypt. Without keys, only the mesh name keeps unknown peers out. */
   readonly keys?: readonly Uint8Array[]
   /** See MessengerHooks. */
   readonly receiverAt?: (address: Address) => string | undefined
   readonly sink?: MessageSink
   /**
-   * One machine may have several addresses; addresses with equal names count as one place. Default: each address is its own
-   * place.
+   * Maps an address to a canonical name, so that several addresses of one machine compare equal. Default: the address
+   * itself.
    */
   readonly placeOf?: (address: Address) => string
-  /** A new mesh is founded only by at least so many nodes. Default: 1. */
+  /** Minimum number of nodes needed to bootstrap a mesh. Default: 1. */
   readonly expectedCount?: number
-  /** A new mesh is founded only when every seed is present. Default: a majority of them is enough. */
+  /** Bootstrap only when every seed is present. By default a majority is enough. */
   readonly needsAllSeeds?: boolean
-  /** The settings of a mesh that this node founds. */
+  /** Initial settings for a mesh that this node bootstraps. */
   readonly settings?: Readonly<Record<string, string>>
   /** A mesh in which a member has held data never joins another one (mesh-identity.ts). Default: no data. */
   readonly holdsData?: () => boolean
-  /** True while the program cannot let go of its mesh, even of an empty one. */
+  /** True while the application cannot switch meshes, even if the current one is empty. */
   readonly isBusy?: () => boolean
   /** The addresses of other members without seeds (calls.ts). Default: none. */
   readonly seedless?: () => readonly Address[]
-  /** Start a new life after this node was downed or removed. */
+  /** Whether to rejoin as a new generation after being downed or removed. Default: true. */
   readonly isReborn?: boolean
   readonly onListenerError?: (error: unknown) => void
 }
 
-/**
- * Members are forgotten when the mesh has agreed on their removal; nodes that died before they were admitted, after this
- * time.
- */
+/** Eviction delay for nodes that died before being admitted. Members are evicted when the mesh agrees on their removal. */
 const STRANGERS_FORGOTTEN_AFTER_MS = 3_600_000
 
-/** Minimum gap between replies to unknown nodes: two nodes that do not know each other would otherwise reply for ever. */
+/**
+ * Minimum interval between heartbeat replies to unknown nodes. Two mutually unknown nodes would otherwise reply
+ * forever.
+ */
 const STRANGE_BEATS_GAP_MS = 100
 
-/** How long an address is called on request, and that of a member whose link has closed: by then SWIM suspects it. */
+/** How long to send beacons after `meet`, and after a member's link closes (long enough for SWIM to suspect it). */
 const [MEET_MS, LINK_DOWN_MS] = [60_000, 5000]
 
 export type NewMember = Pick<MemberRecord, 'id' | 'address'> & Partial<Pick<MemberRecord, 'roles' | 'meta'>>
 
-/** What a node knows before it has heard from any peer. */
+/** State to start from before any peer has been contacted. */
 export interface Remembered {
   /** Assumed alive until a probe fails. */
   readonly records: Iterable<MemberRecord>
-  /** An agreed state that contains this very life: for simulations that begin in the middle. */
+  /** An agreed state that contains this generation, for simulations that start with a running mesh. */
   readonly state?: MeshState
 }
 
@@ -124,14 +124,14 @@ export class Membership {
     messagesUnknown: 0,
     ofOtherMeshes: 0,
   }
-  /** False: this node founds a mesh only by `refound`. */
+  /** If false, this node bootstraps a mesh only through `refound`. */
   mayFound = true
   readonly #ports: GossipPorts
   #settings: LifeSettings
   readonly #options: MembershipOptions
   readonly #mesh: OwnMesh
   readonly #calls: Calls
-  /** What the former life knew of its mesh. */
+  /** The last mesh state of the previous generation. */
   #former = EMPTY_STATE
   #life: Life
   #phase: 'new' | 'running' | 'leaving' | 'stopped'
@@ -194,7 +194,7 @@ export class Membership {
     this.heartbeats = options.heartbeats && this.#makeHeartbeats(id, options, options.heartbeats)
   }
 
-  /** Takes effect at once, and holds for later lives. Throws if the times are not valid, as the constructor does. */
+  /** Applies immediately and to later generations. Like the constructor, throws on invalid timings. */
   configure(times: Required<Pick<MembershipOptions, 'swim' | 'heartbeats' | 'splitBrain'>>): void {
     const { resolver, swim } = this.#life
     const problem = swim.configure(times.swim)[0] ?? this.heartbeats?.configure(times.heartbeats)
@@ -219,29 +219,32 @@ export class Membership {
     return this.#mesh.identity
   }
 
-  /** False: a restart of this node would found a mesh, unless a member calls it in time. */
+  /** If false, this node would bootstrap a new mesh on restart unless a member's beacon reached it in time. */
   get hasSeeds(): boolean {
     return this.#seeking.expectedCount > 1 || this.#seeking.othersThan(this.self.address).length > 0
   }
 
-  /** For a node that is no member. */
+  /** What this node is waiting for. Meaningful only while it is not a member. */
   get awaited(): Awaited {
     return this.#seeking.awaited(this.#life)
   }
 
-  /** Other seeds at which no node is known to be alive. */
+  /** Seed addresses at which no node is known to be alive. */
   get silentSeeds(): Address[] {
     return this.#seeking.silentSeeds(this.#life)
   }
 
-  /** The silent seeds may be what keeps this node out of a mesh, or may soon be enough to found a second one. */
+  /**
+   * True if unreachable seeds may be keeping this node from joining, or may soon be numerous enough to bootstrap a
+   * second mesh.
+   */
   get areSeedsMissed(): boolean {
     const count = this.silentSeeds.length
     if (count === 0 || !this.isRunning) return false
     return !this.#life.agreement.isMember || 2 * count >= this.#seeking.seeds.length
   }
 
-  /** Contacts the seeds, and joins or founds a mesh (seeking.ts). */
+  /** Contacts the seeds, then joins or bootstraps a mesh (seeking.ts). */
   start(seeds: readonly Address[] = [], remembered?: Remembered): void {
     if (this.#phase !== 'new') return
     this.#phase = 'running'
@@ -251,7 +254,7 @@ export class Membership {
     this.#awaitTick()
   }
 
-  /** Founds a mesh of all nodes known to be alive, at once. Only for a program that knows that no mesh can exist. */
+  /** Immediately bootstraps a mesh from all nodes known to be alive. The caller must know that no mesh exists. */
   found(): void {
     const { agreement } = this.#life
     if (agreement.state.members.size > 0 || this.#life.isOver || !this.mayFound) return
@@ -270,8 +273,8 @@ export class Membership {
   }
 
   /**
-   * Before `start`: an earlier process of this node was a member of this mesh, in the life `birth`. This node joins that mesh, and
-   * founds none by itself.
+   * Call before `start` if this node was a member of the given mesh, as generation `birth`, before it restarted. The
+   * node will rejoin that mesh and never bootstrap one automatically.
    */
   restore(
     { birth, isWritten, meshId }: { meshId: number; isWritten: boolean; birth: number },
@@ -284,11 +287,11 @@ export class Membership {
     this.#mesh.isMember = true
     this.#former = { ...EMPTY_STATE, ...former }
     this.mayFound = false
-    // The wall clock may have gone back.
+    // The wall clock may have moved backward.
     if (this.self.birth <= birth) this.#life = this.#newLife({ ...this.self, birth: birth + 1 })
   }
 
-  /** Founds the restored mesh again. Only for a program that knows that it runs nowhere. */
+  /** Bootstraps the restored mesh again. The caller must know that it is not running anywhere. */
   refound(
     { removals, settings }: Pick<MeshState, 'removals' | 'settings'>,
     oldestIds: readonly string[],
@@ -297,18 +300,21 @@ export class Membership {
     this.#life.agreement.form(settings, limitRemovals(removals), oldestIds)
   }
 
-  /** Calls the node at this address for a while. If it is in another mesh, mesh-identity.ts decides which one joins the other. */
+  /**
+   * Temporarily sends beacons to `address`. If that node is in another mesh, mesh-identity.ts decides which joins the
+   * other.
+   */
   meet(address: Address): void {
     this.#calls.add(address, MEET_MS)
   }
 
-  /** An operator says that the node will not return. False: it is unknown. */
+  /** Records an operator's declaration that a node will not return. Returns false if the node is unknown. */
   forget(id: string): boolean {
     const wasAwaited = this.#seeking.founding.forget(id)
     return this.#life.agreement.forget(id) || wasAwaited
   }
 
-  /** Leaves the mesh for good and without a word, and joins the next one that this node hears of. */
+  /** Permanently abandons the mesh without notifying it, and joins the next mesh discovered. */
   dissolve(): void {
     if (this.#phase !== 'running') return
     const formerMeshId = this.#mesh.meshId
@@ -320,7 +326,10 @@ export class Membership {
     return this.#mesh.isOther(identity)
   }
 
-  /** The node at this address has named its mesh, which this node may join now. False: the two stay apart. */
+  /**
+   * Handles the mesh identity advertised by a peer, switching to that mesh if appropriate. Returns false if the two
+   * nodes remain in different meshes.
+   */
   onMeshHeard(address: Address, identity: MeshIdentity): boolean {
     const own = this.#mesh
     const { meshId } = identity
@@ -338,7 +347,7 @@ export class Membership {
     return true
   }
 
-  /** Replaces the seed addresses; the node at the first one may found the mesh. */
+  /** Replaces the seed addresses. */
   useSeeds(addresses: readonly Address[]): void {
     this.#seeking.seeds = addresses
     this.#hasNews = true
@@ -346,14 +355,14 @@ export class Membership {
   }
 
   /**
-   * Leaves in order: leaving, exiting, removed, then a leave message; `self_left` is the last event. With `lingers` the
-   * node stays exiting, reachable but without a vote, until `go` is called.
+   * Leaves gracefully: the node goes through leaving, exiting and removed, then sends a leave message. `self_left` is
+   * the last event. With `defersRemoval`, it stays exiting (reachable but non-voting) until `go` is called.
    */
   leave(lingers = false): void {
     if (this.#phase !== 'running') return
     this.#phase = 'leaving'
     const { agreement, swim } = this.#life
-    // Between two lives nobody is left to tell, and no timer of the last one runs.
+    // Between generations there are no peers to notify and no timers running.
     if (this.#life.isOver) this.#onLeft()
     else if (swim.aliveCount <= 1 || !agreement.leave(lingers)) swim.leave()
     else if (!lingers) this.go()
@@ -367,7 +376,7 @@ export class Membership {
     })
   }
 
-  /** Stops at once, without a leave message. */
+  /** Stops immediately, without a leave message. */
   stop(): void {
     if (this.#phase === 'stopped') return
     this.#phase = 'stopped'
@@ -409,12 +418,12 @@ export class Membership {
     this.messenger.onTurn()
   }
 
-  /** How late the event loop was: a pause of this node, such as garbage collection, must not make it declare peers dead. */
+  /** Reports event loop lag, so that a local stall such as a GC pause does not make this node declare peers dead. */
   onLoopLag(lagMs: number): void {
     this.#life.swim.onLoopLag(lagMs)
   }
 
-  /** The embedding program knows that this member is alive, although the member cannot reply just now. */
+  /** Reports that the application knows a member is alive even though it cannot currently reply. */
   onSignOfLife(id: string): void {
     const member = this.#life.swim.get(id)
     if (!this.isRunning || member === undefined) return
@@ -422,7 +431,7 @@ export class Membership {
     this.heartbeats?.onHeartbeat(this.#options.cluster, id, member.record.address)
   }
 
-  /** A link of the embedding program to this member was refused or reset: probe the member at once. */
+  /** Reports that the application's link to a member was refused or reset. Triggers an immediate probe. */
   onLinkDown(id: string): void {
     const { swim } = this.#life
     swim.onLinkDown(id)
@@ -444,7 +453,7 @@ export class Membership {
     return { ...agreement.snapshot(), self: swim.self, liveness, awarenessScore: swim.awarenessScore }
   }
 
-  /** Explains in words what the split-brain resolver would decide now, and why. */
+  /** Returns a human-readable explanation of what the split-brain resolver would decide now. */
   explain(): string {
     const { agreement, resolver, swim } = this.#life
     const { splitBrain } = this.#settings
@@ -463,7 +472,10 @@ export class Membership {
     } else this.#life.onMessage(sender, message)
   }
 
-  /** The caller asks for the member list: a node that has just started sends no stream to a stranger. */
+  /**
+   * The beacon's sender initiates the member list sync, because a newly started node does not open streams to unknown
+   * peers.
+   */
   #onCall(sender: Sender, isReply: boolean, isOurs: boolean): void {
     if (!isReply) {
       if (sender.isStream) this.messenger.sendReliably(sender.address, [CALL, true])
@@ -539,10 +551,10 @@ export class Membership {
   #onEnded(life: Life): void {
     if (life !== this.#life || life.isOver) return
     if (this.#phase === 'leaving') {
-      // Removed as requested: send the leave message now. When that is done, this function is called again.
+      // Removed as requested, so send the leave message. This method is called again once it has been sent.
       return life.swim.hasLeft ? this.#onLeft() : life.swim.leave()
     }
-    // A node that has never been up has no data, and must not continue the mesh without those that have.
+    // A node that was never up has no data, and must not re-bootstrap the mesh without the nodes that do.
     if (this.#mesh.isMember) this.#seeking.founding.onGivenUp(life.agreement.state)
     this.#former = life.agreement.state
     const known = life.addresses
@@ -551,7 +563,7 @@ export class Membership {
     this.#ports.after(this.timings.rebirthDelayMs, () => this.#beReborn(life, known))
   }
 
-  /** This node has changed its mesh: a new life knows nothing of the former one. */
+  /** Starts a new generation with no prior state after switching meshes. */
   #startOver(formerMeshId: number, known: readonly Address[]): void {
     this.#life.end()
     this.#seeking.founding.forgetMesh()
@@ -562,7 +574,7 @@ export class Membership {
   #beReborn(former: Life, known: readonly Address[], cause?: GossipEvent): void {
     if (this.#phase !== 'running' || this.#life !== former) return
     const last = former.swim.self
-    // The wall clock may have gone back since an earlier life that peers remember.
+    // The wall clock may have moved backward since an earlier generation that peers still remember.
     const latest = Math.max(last.birth, latestBirthOf(former.agreement.state, last.id))
     const birth = Math.max(Math.floor(this.#ports.wallMs()), latest + 1)
     const record: MemberRecord = { ...last, birth, incarnation: 0 }
@@ -591,7 +603,7 @@ export class Membership {
   }
 
   #makeCalls(): Calls {
-    // A seed may be another address of a member that is there.
+    // A seed may be an alternate address of a connected member.
     const isLinked = (seed: Address): boolean => this.#options.receiverAt?.(seed) !== undefined
     return new Calls(
       {
@@ -630,7 +642,7 @@ export class Membership {
       { ...MONITOR_DEFAULTS, ...config },
       ports,
     )
-    // Silence only triggers a probe: SWIM asks other members before it suspects.
+    // Missed heartbeats only trigger a probe, so that SWIM can probe indirectly before suspecting the peer.
     monitor.events.subscribe((event) => {
       if (event.type === 'peer_suspect') this.#life.swim.onLinkDown(event.id)
     })
@@ -638,9 +650,9 @@ export class Membership {
   }
 
   /**
-   * An unknown node sends heartbeats to this node: it is a mesh member that knows a former life of this node. Strangers get
-   * no stream, but a heartbeat is not longer than theirs. From the reply the sender learns of the new life, and asks for
-   * more.
+   * Handles a heartbeat from an unknown node, which is a member that knows a previous generation of this node. We do
+   * not open streams to unknown peers, but a heartbeat reply causes no amplification. From it the sender learns of the
+   * new generation and starts a sync.
    */
   #onStrangeBeat(sender: Sender): void {
     this.#life.swim.onKnownHere(sender)

@@ -1,28 +1,32 @@
 /**
- * Mesh identity [Machine]: which mesh this node belongs to, and what it does when it hears a node of another one.
+ * Tracks which mesh this node belongs to, and decides what to do on contact with a node from another mesh.
  *
- * WHY. Two meshes may have the same name, secret and seeds: a node restarts out of reach of the others, and founds one of
- * its own. Each mesh has its own quorums. If they merged, writes that one has confirmed would be replaced by older ones of
- * the other. So each founding makes a new id, every packet carries it, and nodes with different ids ignore each other, as
- * if the network between them were split (the cluster id of etcd and Kafka).
+ * Two meshes can share a name, secret and seeds, for example when a node restarts while partitioned and bootstraps its
+ * own. Each mesh has its own quorums, so merging them could overwrite acknowledged writes in one with older writes from
+ * the other. Every bootstrap therefore generates a new mesh id, like the cluster id in etcd and Kafka. Every packet
+ * carries it, and nodes with different ids ignore each other as if partitioned.
  *
- * THE RULE. A node without an id takes the first one that it hears. A node changes its id only if nothing can be lost:
+ * A node without an id adopts the first one it sees. A node changes its id only if no data can be lost:
  *
- *   this node                         hears a member of another mesh, and joins it
- *   is a member of an empty mesh      if the other mesh has data, or is older
- *   is a member of a mesh with data   never: an operator dissolves one of the two
- *   is not yet a member               also if both have data and the other is older, or if its own mesh has fallen silent
+ *   this node is                   it joins the other mesh
+ *   a member of an empty mesh      if the other mesh has data or is older
+ *   a member of a mesh with data   never: an operator must dissolve one of the two
+ *   not yet a member               also if both have data and the other is older, or its own is unresponsive
  *
- * EXAMPLE. A, B and C are mesh 17. A has no seeds, and restarts while it is cut off. It founds mesh 58. When the network is
- * back, B calls the address of A. If no client has written at A meanwhile, A joins 17. Otherwise both meshes stay as they are.
+ * Example: A, B and C form mesh 17. A has no seeds, restarts while partitioned, and bootstraps mesh 58. When the
+ * partition heals, B's beacon reaches A. If no client has written to A in the meantime, A joins mesh 17. Otherwise the
+ * meshes stay separate.
  */
 
 export const NO_MESH_ID = 0
 
-/** `joining`: the node has not been up in its mesh yet. `written`: it has, and some member has held data. */
+/**
+ * `joining`: the node has never been up in its mesh. `member`: it has. `written`: it has, and some member has held
+ * data.
+ */
 export const STAGES = ['joining', 'member', 'written'] as const
 
-/** What a node tells others about its mesh. */
+/** What a node advertises about its mesh. */
 export interface MeshIdentity {
   readonly meshId: number
   readonly stage: (typeof STAGES)[number]
@@ -31,10 +35,10 @@ export interface MeshIdentity {
 export const NO_IDENTITY: MeshIdentity = { meshId: NO_MESH_ID, stage: 'joining' }
 
 const RANDOM_IDS = 2 ** 21
-/** A member is heard several times in this time. */
+/** Long enough to receive several packets from any live member. */
 const SILENCE_MS = 3000
 
-/** The second of the founding, then random bits: the older mesh has the lower id. */
+/** The bootstrap time in seconds followed by random bits, so an older mesh has a lower id. */
 export function newMeshId(wallMs: number, random: number): number {
   return (Math.floor(wallMs / 1000) >>> 0) * RANDOM_IDS + 1 + Math.floor(random * (RANDOM_IDS - 1))
 }
@@ -45,9 +49,9 @@ export function meshIdText(meshId: number): string {
 
 export class OwnMesh {
   meshId = NO_MESH_ID
-  /** This node has been up in the mesh, in this life or an earlier one of its process. */
+  /** True if any generation of this process has been up in the mesh. */
   isMember = false
-  /** When a member was last heard. */
+  /** When a member was last seen. */
   heardMs = Number.NEGATIVE_INFINITY
   #enteredMs = 0
   #isWritten = false
@@ -85,19 +89,19 @@ export class OwnMesh {
     return this.meshId !== NO_MESH_ID || meshId === this.#dissolvedId
   }
 
-  /** A node of this mesh was heard. */
+  /** Records a packet from a node of this mesh. */
   onHeard({ stage }: MeshIdentity, nowMs: number): void {
     if (stage !== 'joining') this.heardMs = nowMs
     if (stage === 'written') this.#isWritten = true
   }
 
-  /** Should this node leave its mesh for the other one? */
+  /** True if this node should switch to the other mesh. */
   prefers({ meshId, stage }: MeshIdentity, nowMs: number): boolean {
     if (stage === 'joining' || meshId === this.#dissolvedId) return false
     if (!this.isMember && nowMs - this.heardMs > SILENCE_MS) return true
     const isOlder = meshId < this.meshId
     if (this.identity.stage !== 'written' && !this.#isWritten) return stage === 'written' || isOlder
-    // Both meshes call a node that restarts, and the younger one may be quicker to admit it.
+    // Both meshes send beacons to a restarted node, and the younger mesh may admit it first.
     const isNew = !this.isMember || (nowMs - this.#enteredMs < SILENCE_MS && !this.#holdsData())
     return isNew && stage === 'written' && isOlder
   }

@@ -1,19 +1,19 @@
 /**
- * Messages [Data + rule]: how a kind of message is declared.
+ * Message specs, field validators and the Messenger interface.
  *
- * A message in memory is the very array that is encoded: its kind, then positional fields, named by labelled tuples. Each
- * area declares its kinds as rows of field checks. These checks are the only validation of foreign bytes: a message that
- * passes has the right number of fields, each of the right type and within its limit.
+ * In memory, a message is the same array that gets encoded: its kind followed by positional fields, typed as a labeled
+ * tuple. Each protocol declares a validator for every field. These are the only validation of untrusted input: a
+ * message that passes has the right number of fields, each of the right type and within its limit.
  */
 import { ADDRESS_BYTES_MAX, ID_BYTES_MAX, META_BYTES_MAX, ROLE_BYTES_MAX, ROLES_COUNT_MAX } from './member.ts'
 
-/** `[kind, ...fields]`; each area narrows this type with labelled tuples. */
+/** `[kind, ...fields]`. Each protocol narrows this type with labeled tuples. */
 export type Message = readonly [kind: number, ...fields: unknown[]]
 
 export type FieldCheck = (value: unknown) => boolean
 
 export interface MessageRow {
-  /** Unique over all areas: swim 1-19, agreement 20-39, tell and keyring 40-59. */
+  /** Unique across protocols: SWIM uses 1-19, agreement 20-39, and other messages 40-59. */
   readonly kind: number
   readonly name: string
   readonly fields: readonly FieldCheck[]
@@ -22,7 +22,7 @@ export interface MessageRow {
 export const isU32: FieldCheck = (value) =>
   typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= 0xffffffff
 
-/** A point in time, a birth or a counter: an integer that a float64 holds exactly. */
+/** A non-negative safe integer, such as a timestamp, generation or counter. */
 export const isCount: FieldCheck = (value) => Number.isSafeInteger(value) && (value as number) >= 0
 
 export const isFlag: FieldCheck = (value) => typeof value === 'boolean'
@@ -65,7 +65,7 @@ export const isOneOf =
   (value) =>
     allowed.includes(value)
 
-/** Does each value from `first` on pass the check of its position, with none missing or left over? */
+/** True if the values from index `first` match `checks` one to one. */
 export function areFields(checks: readonly FieldCheck[], values: readonly unknown[], first = 0): boolean {
   if (values.length !== first + checks.length) return false
   for (let at = 0; at < checks.length; at++) if (!checks[at]!(values[first + at])) return false
@@ -76,7 +76,7 @@ export const isRoles: FieldCheck = isListOf(isName(ROLE_BYTES_MAX), ROLES_COUNT_
 
 export const isMeta: FieldCheck = isBytes(META_BYTES_MAX)
 
-/** Sends messages: encodes, seals and packs them, and chooses between datagram and stream. */
+/** Encodes, encrypts and batches messages, and sends them by datagram or stream. */
 export interface Messenger {
   /** One datagram if the message fits, else a stream. May be lost. */
   send(to: string, message: Message): void
@@ -84,18 +84,18 @@ export interface Messenger {
   sendReliably(to: string, message: Message): void
 }
 
-/** The address of a peer, and if it is reached (or was heard) by stream. */
+/** A peer's address and the transport used to reach it. */
 export interface Way {
   readonly address: string
   readonly isStream: boolean
 }
 
-/** `id` is the sender named in the packet; `address` is where the packet really came from. */
+/** `id` is the sender claimed in the packet. `address` is the packet's actual source. */
 export interface Sender extends Way {
   readonly id: string
 }
 
-/** Replies by the transport of the request: where only streams get through, a datagram would be lost. */
+/** Replies over the same transport as the request, because datagrams may be blocked. */
 export function answer(messenger: Messenger, way: Way, message: Message): void {
   if (way.isStream) messenger.sendReliably(way.address, message)
   else messenger.send(way.address, message)

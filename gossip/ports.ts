@@ -1,8 +1,8 @@
 /**
- * Gossip ports [Data]: the clock, random numbers and network that gossip needs, as a small set of synchronous functions.
+ * Synchronous interfaces for the clock, randomness and network that gossip depends on.
  *
- * Machines get these ports at construction and use no clock, socket or random source directly. So the same code runs over
- * UDP and in a simulator, where one seed gives one run. A port never calls back during the call: results arrive as later
+ * Components receive these ports at construction and never use clocks, sockets or random sources directly, so the same
+ * code runs over UDP and in a deterministic simulator. A port never calls back synchronously: results arrive as later
  * events.
  */
 
@@ -10,19 +10,16 @@
 export type Address = string
 
 export interface Timing {
-  /** Never goes back; its zero has no meaning. */
+  /** Never decreases. The origin is arbitrary. */
   monotonicMs(): number
-  /** Wall-clock time, which may jump: for births, mesh ids and events only. */
+  /** Wall-clock time, which may jump. Used only for generation numbers, mesh ids and events. */
   wallMs(): number
   /**
-   * A time on which the members agree and which never jumps, for the ages of removal records. Undefined: it is not known yet, and
-   * no record expires. Default: the wall time.
+   * A clock shared by all members that never jumps, used to expire removal records. Returns undefined while unknown, in
+   * which case no record expires. Defaults to the wall clock.
    */
   sharedTimeMs?(): number | undefined
-  /**
-   * Calls `run` once, after this call has returned. Timers cannot be cancelled: the caller ignores those it no longer
-   * needs.
-   */
+  /** Calls `run` once, asynchronously. Timers cannot be canceled, so callers must ignore stale ones. */
   after(delayMs: number, run: () => void): void
 }
 

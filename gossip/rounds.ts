@@ -1,6 +1,6 @@
 /**
- * Rounds [Rule]: periodic work is due at multiples of its interval. Waking a process costs more than most periodic work, so
- * work with the same interval runs together, in one process and in all members of a mesh (clock.ts).
+ * Aligns periodic work to multiples of its interval. A process wakeup costs more than most periodic work, so tasks with
+ * the same interval run together, within a process and across the mesh (clock.ts).
  */
 
 /** A timer that fires this early belongs to the round that is about to begin. */

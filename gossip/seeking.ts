@@ -1,9 +1,9 @@
 /**
- * Seeking [Machine]: what a node does while it is in no mesh. It asks every node it knows for a mesh, and founds one when
- * it is this node's turn.
+ * Implements mesh discovery and bootstrap. A node without a mesh queries every node it knows, and bootstraps a new mesh
+ * if none exists and its turn has come.
  *
- * A member replies with the state of its mesh, and a node in no mesh says so. So a node soon knows if a mesh exists, and
- * seeds that start together need not wait for a timeout.
+ * Members reply with their mesh state and other nodes reply that they have none. A node therefore learns quickly
+ * whether a mesh exists, and seeds that start together need not wait for a timeout.
  */
 import { expireRemovals, limitRemovals, type Removals, removalOf } from './agreement/merge.ts'
 import type { MeshState, StateMember } from './agreement/mesh-state.ts'
@@ -15,16 +15,16 @@ import type { MemberView } from './swim/members.ts'
 import { isGone } from './swim/precedence.ts'
 
 export interface SeekingPorts extends Pick<Timing, 'monotonicMs' | 'after'> {
-  /** One machine may have several addresses: equal names are one place. */
+  /** Maps an address to a canonical name, so that several addresses of one machine compare equal. */
   placeOf(address: Address): string
-  /** When a member of any mesh was last heard that this node would join. */
+  /** When a member of a mesh that this node would join was last seen. */
   memberHeardMs(): number
   found(): void
 }
 
-/** What keeps a node out of a mesh. */
+/** What a node is waiting for before it can join or bootstrap a mesh. */
 export interface Awaited {
-  /** Members of its mesh. */
+  /** Unreachable members of its mesh. */
   readonly members: readonly Pick<StateMember, 'id' | 'address'>[]
   readonly seeds: readonly Address[]
   /** How many more nodes have to start. */
@@ -35,9 +35,9 @@ export interface Awaited {
 
 export class Seeking {
   readonly founding: Founding
-  /** A new mesh is founded only by at least so many nodes. */
+  /** Minimum number of nodes needed to bootstrap a mesh. */
   expectedCount = 1
-  /** A new mesh is founded only when every seed is present. */
+  /** Bootstrap only when every seed is present. */
   needsAllSeeds = false
   readonly #ports: SeekingPorts
   readonly #timings: MembershipTimings
@@ -70,7 +70,7 @@ export class Seeking {
     return this.#seeds.filter((seed) => !present.has(this.#ports.placeOf(seed)))
   }
 
-  /** Runs until this life is a member of a mesh, or is over. */
+  /** Runs until this generation has a mesh state or ends. */
   begin(life: Life): void {
     this.founding.onLife(this.#ports.monotonicMs())
     const seek = (): void => {
@@ -82,7 +82,7 @@ export class Seeking {
       this.#ports.after(this.#timings.seekingMs, seek)
     }
     this.#ports.after(this.#timings.seekingMs, seek)
-    // Clients wait for the first mesh, so found it as soon as allowed. Timers count whole milliseconds.
+    // Clients are waiting, so bootstrap as early as allowed. Add 1 ms because timers have millisecond resolution.
     for (const dueMs of [this.#timings.loneMs, this.#timings.seedsHeardMs])
       this.#ports.after(dueMs + 1, () => life.isOver || this.foundIfDue(life))
   }
@@ -110,7 +110,7 @@ export class Seeking {
     }
   }
 
-  /** Does this life wait to join a mesh in which no member is up any more? */
+  /** True if this generation is waiting to join a mesh that no longer has any up members. */
   isMeshOver(life: Life): boolean {
     const { agreement, swim } = life
     const lifeOf = ({ birth, id }: StateMember): Lived => {
@@ -145,61 +145,64 @@ function isThere({ liveness }: MemberView): boolean {
   return !isGone(liveness)
 }
 
-/** The nodes that a node in no mesh sees alive, itself included. */
+/** The live nodes known to a node without a mesh, including itself. */
 export interface Sight {
   readonly selfId: string
   readonly isFirstSeed: boolean
   readonly aliveIds: readonly string[]
-  /** The alive seeds, in the order of their addresses. */
+  /** The live seeds, sorted by address. */
   readonly seedIds: readonly string[]
-  /** The number of all seeds, missing ones included. */
+  /** Total number of seeds, including missing ones. */
   readonly seedsCount: number
   readonly expectedCount: number
   readonly needsAllSeeds: boolean
   readonly memberHeardMs: number
 }
 
-/** So many nodes are asked for their mesh. If they all have none, the others are believed to have none either. */
+/** Maximum number of nodes to query. If none of them has a mesh, the others are assumed to have none either. */
 const IDLE_MAX = 64
 
-/** A node that has asked so often has heard of a mesh that the node before it has founded. */
+/** Enough query rounds to discover a mesh bootstrapped by the node whose turn came before. */
 const SEEKS_PER_TURN = 3
 
 const NEVER = Number.NEGATIVE_INFINITY
 
-/** What is known of the life (birth) of a member: `over` means that a later life of the same node was seen. */
+/** What is known about a member's generation. `over` means that a later generation has been seen. */
 type Lived = 'seen' | 'unseen' | 'over'
 
 /**
- * Decides if a node that is in no mesh may found one now, and if the mesh it waits to join is dead.
+ * Decides whether a node without a mesh may bootstrap one, and whether the mesh it is waiting to join is dead.
  *
- * First start. An empty node cannot tell it from a restart, so only a group that no split can produce twice may found:
- * - All seeds are present and idle (in no mesh): the first by address founds the mesh.
- * - Some seeds are missing: wait longer, and a majority of the seeds must be present. With persistence (`needsAllSeeds`) that is
- *   not enough: a missing seed may be the only one whose disk still has the data.
- * - A name in DNS lists only the nodes that run now. So at least `expectedCount` nodes must be present (Consul).
- * - A node without other seeds founds alone, unless a member calls it first (calls.ts).
- * Nobody founds while a member of a mesh is heard, even a removed one: that node has the data.
+ * An empty node cannot distinguish a first start from a restart, so only a group that cannot exist on both sides of a
+ * partition may bootstrap:
+ * - If all seeds are present and idle (not in a mesh), the one with the lowest address bootstraps.
+ * - If seeds are missing, the wait is longer and a majority must be present. With persistence (`needsAllSeeds`) a
+ *   majority is not enough, because a missing seed may have the only disk that still holds the data.
+ * - DNS lists only running nodes, so at least `expectedCount` nodes must be present (as in Consul).
+ * - A node with no other seeds bootstraps alone, unless a member's beacon reaches it first (calls.ts).
  *
- * After this node was downed or removed: it may found a new mesh if it sees a majority of the members that were ever up in
- * its former mesh, and a majority of the members that were to survive. Then no such mesh exists any more, or this node
- * would have heard of it. The first seed is first, then the other nodes in the order of their ids, one at a time, so that
- * the next node hears of a mesh that was just founded.
+ * No node bootstraps while it is receiving packets from a mesh member, even a removed one, because that member has the
+ * data.
  *
- * A mesh without any member that is up can admit nobody. Nodes that wait to join it forget it for good: they forget it at
- * different times, and would otherwise pass it on to each other for ever.
+ * A downed or removed node may bootstrap again if it sees a majority of the members that were ever up in its former
+ * mesh, and a majority of those expected to survive. If that mesh still existed, the node would then have discovered
+ * it. Nodes take turns, the first seed first and the others in id order, so that each has time to discover a mesh that
+ * was just bootstrapped.
+ *
+ * A mesh with no up members cannot admit any node. Nodes waiting to join it reject its state permanently: they time out
+ * at different moments and would otherwise gossip it back to each other forever.
  */
 export class Founding {
   readonly #timings: MembershipTimings
   /** The members that were ever up in the mesh that removed this node. */
   #founders: Map<string, StateMember> | undefined
-  /** The founders that stayed up when this node was removed. */
+  /** The former members that were still up when this node was removed. */
   #survivors = new Set<string>()
   #waitingSinceMs = 0
-  /** When too few nodes were last seen for a first mesh. */
+  /** The last time there were too few nodes for an initial bootstrap. */
   #tooFewMs = NEVER
   #desertedSinceMs = 0
-  /** Last time at which each peer said that it is in no mesh. */
+  /** When each peer last reported that it has no mesh. */
   readonly #idleMs = new Map<string, number>()
   /** The members of the last mesh that ended. */
   #ended: MeshState['members'] = new Map()
@@ -208,7 +211,7 @@ export class Founding {
     this.#timings = timings
   }
 
-  /** True if a founding by this node continues the mesh that has removed it. */
+  /** True if bootstrapping would re-create the mesh that removed this node. */
   get isRefounding(): boolean {
     return this.#founders !== undefined
   }
@@ -218,9 +221,9 @@ export class Founding {
   }
 
   /**
-   * The removal records with which the mesh is founded again: all lives of its former members are over. A member that was frozen
-   * meanwhile would otherwise be up in the new mesh without its admission, and give one side of a split a vote that the other
-   * side does not count.
+   * Returns the removal records for re-bootstrapping, which end the generations of all former members. Otherwise a
+   * member that was stalled in the meantime would be up in the new mesh without being admitted, and would give one side
+   * of a partition a vote that the other side does not count.
    */
   removalsAfter(former: MeshState, removedWallMs: number): Removals {
     const removals = new Map(expireRemovals(former.removals, removedWallMs))
@@ -228,7 +231,7 @@ export class Founding {
     return limitRemovals(removals)
   }
 
-  /** The node will not return. False: it was not waited for. */
+  /** Stops waiting for a node that will not return. Returns false if it was not a former member. */
   forget(id: string): boolean {
     this.#survivors.delete(id)
     return this.#founders?.delete(id) === true
@@ -245,7 +248,7 @@ export class Founding {
     this.#desertedSinceMs = nowMs
   }
 
-  /** The peer `id` is in no mesh either. */
+  /** Records that a peer has no mesh either. */
   onIdle(id: string, nowMs: number): void {
     this.#idleMs.delete(id)
     this.#idleMs.set(id, nowMs)
@@ -258,7 +261,7 @@ export class Founding {
     this.#survivors = new Set(all.filter(({ status }) => status === 'up').map(({ id }) => id))
   }
 
-  /** True if for too long no member was up (reachable or not), and no reachable member was on its way out. */
+  /** True if, for `desertedMsMax`, no member has been up (reachable or not) and no reachable member has been leaving. */
   isOver(nowMs: number, { members }: MeshState, lifeOf: (member: StateMember) => Lived): boolean {
     let isDeserted = members.size > 0
     for (const member of members.values()) {
@@ -273,7 +276,7 @@ export class Founding {
     return isOver
   }
 
-  /** Is this the mesh that ended? Not if a member has joined since, or has changed its status (except to down). */
+  /** True if this is the abandoned mesh: no member has since joined or changed status, other than to down. */
   hasEnded({ members }: MeshState): boolean {
     if (this.#ended.size === 0) return false
     return [...members.values()].every(({ birth, id, status }) => {
@@ -291,7 +294,7 @@ export class Founding {
     if (!areEnough) this.#waitingSinceMs = nowMs
     const aheadCount = aliveIds.filter((id) => id < selfId).length
     const waitedMs = nowMs - this.#waitingSinceMs
-    // All have said that they are in no mesh, so there is none to wait for.
+    // If all former members are present and report no mesh, there is no mesh to wait for.
     const areAll = this.#areIdle(nowMs, sight) && this.founders.every(({ id }) => aliveIds.includes(id))
     if (areAll && waitedMs >= seedsHeardMs + SEEKS_PER_TURN * seekingMs * aheadCount) return true
     return waitedMs >= refoundAfterMs * (isFirstSeed ? 1 : 2 + aheadCount)
@@ -306,7 +309,7 @@ export class Founding {
     return idleCount >= Math.min(aliveIds.length - 1, IDLE_MAX)
   }
 
-  /** Should this node found its first mesh now? */
+  /** True if this node should perform the initial bootstrap now. */
   #isFirstDue(nowMs: number, sight: Sight): boolean {
     const { aliveIds, expectedCount, memberHeardMs, seedIds, seedsCount, selfId } = sight
     const { desertedMsMax, loneMs, seedsHeardMs, seedTimeoutMs, seekingMs } = this.#timings
@@ -319,15 +322,16 @@ export class Founding {
     if (seedsCount === 1) return waitedMs >= loneMs
     if (!this.#areIdle(nowMs, sight)) return false
     if (place === 0 && seedIds.length === seedsCount) return waitedMs >= seedsHeardMs
-    // Seeds before this one get their turn first: if one of them has founded a mesh, this node has heard of it by then.
-    // After a long wait for each other, all those turns have passed. So there are short turns too, from when enough are present.
+    // Give earlier seeds their turn first, with enough time to discover a mesh they bootstrap. If the nodes waited a
+    // long time for each other, all those turns have already expired, so also stagger by short turns from the moment
+    // enough nodes are present.
     return (
       waitedMs >= seedTimeoutMs * (1 + place) && nowMs - this.#tooFewMs >= SEEKS_PER_TURN * seekingMs * place
     )
   }
 }
 
-/** An empty set always has its majority. */
+/** Vacuously true if `all` is empty. */
 function isMajority(ids: readonly string[], all: Pick<ReadonlySet<string>, 'size' | 'has'>): boolean {
   return all.size === 0 || ids.filter((id) => all.has(id)).length > all.size >> 1
 }

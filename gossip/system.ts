@@ -1,8 +1,8 @@
 /**
- * Gossip system [Adapter]: runs a membership over real UDP and TCP, both on one port number.
+ * Runs a Membership over real UDP and TCP sockets that share a port number.
  *
- * For programs without a transport of their own; a HyperCache node builds a Membership over its own ports. Also measures
- * how late the event loop is, since a pause of this process looks like silence of its peers.
+ * Intended for applications without their own transport. A HyperCache node supplies its own ports instead. Also
+ * measures event loop lag, since a local stall would otherwise look like unresponsive peers.
  */
 import { randomBytes } from 'node:crypto'
 import { monotonicMs } from './clock.ts'
@@ -20,16 +20,16 @@ const FREE_PORT_TRIES = 8
 
 export interface SystemOptions extends MembershipOptions {
   readonly id: string
-  /** Bound, and advertised to others unless `advertise` is set. */
+  /** The bind address, also advertised to peers unless `advertise` is set. */
   readonly host: string
-  /** 0 takes any port number that is free for both. */
+  /** 0 picks a port that is free for both UDP and TCP. */
   readonly port: number
   readonly advertise?: Address
   readonly roles?: readonly string[]
   readonly meta?: Uint8Array
   readonly seeds?: readonly Address[]
   readonly timings?: Partial<MembershipTimings>
-  /** Gets every event, also those of the start, which are over when `startMembership` resolves. */
+  /** Receives every event, including those emitted before `startMembership` resolves. */
   readonly onEvent?: (event: GossipEvent) => void
   readonly onError?: (what: string, error: unknown) => void
 }
@@ -39,7 +39,7 @@ export interface RunningMembership {
   readonly address: Address
   /** Leaves the mesh; resolves when the leave message was sent. */
   leave(): Promise<void>
-  /** Stops at once, without a leave message. */
+  /** Stops immediately, without a leave message. */
   close(): Promise<void>
 }
 
@@ -89,7 +89,7 @@ interface Adapters {
   readonly udp: UdpAdapter
   readonly tcp: TcpAdapter
   readonly address: Address
-  /** Receives incoming packets; until it is set they are dropped, as datagrams may be. */
+  /** Receives incoming packets. Until it is set they are dropped, which the protocol tolerates. */
   owner: Membership | undefined
 }
 

@@ -1,9 +1,9 @@
 /**
- * User messages [Data + machine]: messages between embedding programs, over the connections that gossip has anyway.
+ * Application-level messages sent over the existing gossip connections.
  *
- * A message has a path (the receiver), a manifest (the type of the payload), an opaque payload and a path for replies. It
- * goes by stream, so it arrives complete and in order, or not at all. Delivery is not confirmed: a program that needs a
- * reply has to ask for one.
+ * A message has a path (the recipient), a manifest (the payload type), an opaque payload and a reply path. It is sent
+ * by stream, so it arrives intact and in order or not at all. Delivery is not acknowledged, so applications that need
+ * that must send their own replies.
  */
 import { isBytes, isName, type Message, type MessageRow } from './messages.ts'
 
@@ -13,7 +13,7 @@ const PATH_BYTES_MAX = 256
 const PAYLOAD_BYTES_MAX = 4 * 1024 * 1024
 
 const isPath = isName(PATH_BYTES_MAX)
-/** Printable like a path, or empty: no reply path, no manifest. */
+/** The reply path and the manifest may be empty. */
 const isPathOrNone = (value: unknown): boolean => value === '' || isPath(value)
 
 export type UserFrame = readonly [

@@ -1,13 +1,13 @@
 /**
- * Args [Data]: the arguments of one request, as offsets into the bytes in which they arrived.
+ * The arguments of one request, stored as offsets into the receive buffer.
  *
- * One Args serves every request of a connection (or of the whole node): the parser fills it and the command reads it,
- * without an allocation. The bytes are borrowed and only valid until the command returns; use `copy` to keep an argument.
+ * One Args is reused for every request of a connection or of the whole node, so parsing and reading arguments do not
+ * allocate. The bytes are borrowed and valid only until the command returns. Use `copy` to keep an argument.
  */
 
 import { Buffer } from 'node:buffer'
 
-// V8 stores typed arrays of up to 64 bytes in its heap, so keeping many requests costs no memory outside of it.
+// V8 stores typed arrays of up to 64 bytes on its heap, so retaining many requests uses no off-heap memory.
 const offsetsMin = 16
 const offsetsKeptMax = 4096
 const nothing: Buffer = Buffer.alloc(0)
@@ -35,7 +35,7 @@ export class Args {
     return Args.fromList(parts)
   }
 
-  /** The same for more words than a call can take as arguments. */
+  /** Like `from`, for lists too long to spread into a call. */
   static fromList(parts: readonly (string | Buffer | number)[]): Args {
     const args = new Args()
     const pieces: Buffer[] = [Buffer.from(`*${parts.length}\r\n`, 'latin1')]
@@ -57,7 +57,7 @@ export class Args {
     return this.ends[i]! - this.starts[i]!
   }
 
-  /** Is argument i this word, in upper or lower case? The word must be in upper case. */
+  /** Compares argument i with `keyword`, ignoring case. `keyword` must be uppercase. */
   is(i: number, word: string): boolean {
     const start = this.starts[i]!
     const length = this.ends[i]! - start
@@ -104,7 +104,7 @@ export class Args {
     this.count = count + 1
   }
 
-  /** Releases the bytes, and offsets that grew for an unusually long request. */
+  /** Releases the buffer, and the offset arrays if an unusually long request grew them. */
   clear(): void {
     this.bytes = nothing
     this.count = 0
@@ -114,7 +114,7 @@ export class Args {
     }
   }
 
-  /** Prepares for the next request. It is nearly always in the same bytes, so they are kept until `clear`. */
+  /** Prepares for the next request. It is almost always in the same buffer, which is therefore kept until `clear`. */
   reuse(): void {
     this.count = 0
     if (this.starts.length > offsetsKeptMax) this.clear()
@@ -131,7 +131,7 @@ export class Args {
     other.count = count
   }
 
-  /** The bytes were moved towards the front by `distance`. */
+  /** Adjusts the offsets after the bytes have moved toward the front by `distance`. */
   shift(distance: number): void {
     const starts = this.starts
     const ends = this.ends

@@ -1,31 +1,32 @@
 /**
- * Bytes [Rule]: copies between buffers, and numbers in them, without an allocation.
+ * Helpers for copying and reading bytes without allocating.
  *
- * `set` and `copy` need a new view of the source, and a loop over 100 bytes takes several times as long as one over words. Words
- * need a DataView, which costs more than the copy. So the buffers that live long get theirs once, when they are made.
+ * `set` and `copy` need a new view of the source, and copying 100 bytes one at a time is several times slower than
+ * copying 32-bit words. Word access needs a DataView, which costs more to create than the copy itself, so long-lived
+ * buffers get a cached one when they are allocated.
  */
 export const IS_BIG_ENDIAN = new Uint8Array(Uint16Array.of(1).buffer)[0] === 0
 
 const views = new WeakMap<Uint8Array, DataView>()
 
-/** Up to this length a loop over bytes is faster than looking for the views. */
+/** Up to this length, a byte loop is faster than looking up the views. */
 const BYTE_LOOP_MAX = 6
-/** The same for buffers without a view, against a native copy. */
+/** Up to this length, a byte loop is faster than a native copy for buffers without a cached view. */
 const VIEWLESS_LOOP_MAX = 32
 const WORD_LOOP_MAX = 512
 
-/** For a buffer that is read or written many times. */
+/** Caches a DataView for a buffer that will be read or written many times. */
 export function withView<Bytes extends Uint8Array>(bytes: Bytes): Bytes {
   views.set(bytes, new DataView(bytes.buffer, bytes.byteOffset, bytes.length))
   return bytes
 }
 
-/** A new view, unless the buffer has one. */
+/** Returns the buffer's cached DataView, or a new one. */
 export function viewOf(bytes: Uint8Array): DataView {
   return views.get(bytes) ?? new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
-/** Four bytes as a signed number, lowest first. For a buffer whose view is not at hand. */
+/** Reads a little-endian int32 without a DataView. */
 export function wordAt(bytes: Uint8Array, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)
 }
@@ -43,7 +44,10 @@ export function copyBytes(from: Uint8Array, start: number, end: number, to: Uint
   else to.set(new Uint8Array(from.buffer, from.byteOffset + start, count), at)
 }
 
-/** The same inside one buffer, where the ranges may overlap. `copyWithin` is a call of the runtime, even for no bytes. */
+/**
+ * Copies within one buffer. The ranges may overlap. Short moves avoid `copyWithin`, which always calls into the
+ * runtime.
+ */
 export function moveBytes(bytes: Uint8Array, start: number, end: number, at: number): void {
   const count = end - start
   if (count > VIEWLESS_LOOP_MAX) bytes.copyWithin(at, start, end)
@@ -51,7 +55,7 @@ export function moveBytes(bytes: Uint8Array, start: number, end: number, at: num
   else for (let k = count - 1; k >= 0; k--) bytes[at + k] = bytes[start + k]!
 }
 
-/** At least four bytes. The last word may overlap the one before it. */
+/** Requires at least four bytes. The last word may overlap the previous one. */
 function copyWords(from: DataView, start: number, end: number, to: DataView, at: number): void {
   const shift = at - start
   let read = start

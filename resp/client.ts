@@ -1,9 +1,9 @@
 /**
- * Client [Adapter]: a small pipelining client: sends requests as RESP2 and reads replies with the redis-parser package.
+ * A minimal pipelining RESP2 client built on the redis-parser package.
  *
- * Replies arrive in the order of the requests, so pending requests are a queue. An error reply is a value (ReplyError); a
- * lost connection or a missed deadline rejects the promise. Reconnecting is left to the caller. redis-parser trusts the
- * lengths it reads: connect only to nodes that you trust.
+ * Replies arrive in request order, so pending requests form a queue. An error reply is returned as a ReplyError value,
+ * while a lost connection or a missed deadline rejects the promise. Reconnecting is left to the caller. redis-parser
+ * trusts the lengths it reads, so connect only to trusted nodes.
  */
 
 import { Buffer } from 'node:buffer'
@@ -26,7 +26,7 @@ export class ReplyError extends Error {
 export type Reply = null | number | Buffer | ReplyError | Reply[]
 export type Argument = string | Buffer | number
 
-/** An argument that needs no buffer of its own. */
+/** An argument given as a range of an existing buffer. */
 export interface ByteRange {
   readonly bytes: Buffer
   readonly start: number
@@ -35,7 +35,7 @@ export interface ByteRange {
 
 type Request = readonly (Argument | ByteRange)[]
 
-/** So many requests, as `encodeRequests` has written them. */
+/** `length` requests, already encoded by `encodeRequests`. */
 export interface EncodedRequests {
   readonly length: number
   readonly bytes: Buffer
@@ -44,12 +44,12 @@ export interface EncodedRequests {
 export interface ConnectOptions {
   host: string
   port: number
-  /** A connection to that address that is open already, such as one with TLS. */
+  /** An existing connection to use, such as a TLS socket. */
   socket?: net.Socket
   username?: string
   password?: string
   connectTimeoutMs?: number
-  /** Time limit for a reply, unless the request sets its own; 0: no limit. */
+  /** Default reply timeout. 0 means no limit. */
   deadlineMs?: number
 }
 
@@ -67,7 +67,7 @@ interface Waiting {
 }
 
 const deadlineTickMs = 50
-/** With so many requests in flight, further calls are refused. */
+/** Further calls are refused once this many requests are in flight. */
 const inFlightMax = 1000000
 
 async function open(options: ConnectOptions): Promise<net.Socket> {
@@ -192,7 +192,7 @@ export class Client {
     entry.resolve(entry.replies)
   }
 
-  /** A late reply still needs its place in the queue: the request is rejected, but its entry stays. */
+  /** Rejects timed-out calls but keeps them queued, so that late replies still match the right requests. */
   #onTick(): void {
     const nowMs = Date.now()
     for (let i = this.#first; i < this.#waiting.length; i++) {
@@ -210,7 +210,7 @@ function toReply(reply: unknown): Reply {
   return reply as Reply
 }
 
-/** Texts are sent as UTF-8. */
+/** Strings are encoded as UTF-8. */
 export function encodeRequests(requests: readonly Request[]): Buffer {
   let size = 0
   for (const request of requests) {
@@ -230,9 +230,9 @@ export function encodeRequests(requests: readonly Request[]): Buffer {
   return bytes.subarray(0, at)
 }
 
-/** With the line end behind the word. */
+/** Includes the CRLF after the argument. */
 const headBytesMax = 16
-/** Up to here a loop is quicker than a call of the runtime. */
+/** Up to this length, a loop is faster than a native call. */
 const loopBytesMax = 24
 
 function bytesMaxOf(word: Argument | ByteRange): number {
@@ -255,7 +255,7 @@ function writeBytes(bytes: Buffer, start: number, word: Buffer): number {
   return endLine(bytes, at + length)
 }
 
-/** Names of commands, options and numbers are short and ASCII, and need no buffer of their own. */
+/** Command names, options and numbers are short ASCII strings, so they are written without a temporary buffer. */
 function writeText(bytes: Buffer, start: number, text: string): number {
   const at = writeHead(bytes, start, 36, text.length)
   for (let i = 0; i < text.length; i++) {

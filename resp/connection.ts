@@ -1,9 +1,9 @@
 /**
- * Connection [Machine]: the byte stream of one client: reads requests and sends replies in order, with at most one write
- * per event loop round.
+ * One client connection. Parses and runs requests and sends the replies in order, batched into one write per event loop
+ * iteration.
  *
- * Each reason to stop serving a connection is one bit of `halts`; requests run while no bit is set. Ports never call back
- * during a call.
+ * Requests run in turns: bounded batches, after which other connections get to run. Each reason to pause a connection
+ * is one bit in `#pauseFlags`, and requests run only while no bit is set.
  */
 import type { Buffer } from 'node:buffer'
 import type { Args } from './args.ts'
@@ -29,23 +29,23 @@ const HELD = 32
 /** The clock is checked once per this many requests. */
 const REQUESTS_PER_GLANCE = 16
 
-// What a connection needs from its environment, and what it reports.
+// Ports
 //
-// A connection reaches the socket, the commands and other connections only through these ports. No port calls back during
-// the call: results arrive later as inputs.
+// A connection reaches the socket, the commands and other connections only through these interfaces. Ports never call
+// back synchronously: results arrive later as events.
 
-/** 'address:port' of the client and of this side. Looking them up costs system calls, so it is done only on request. */
+/** The remote and local 'address:port'. Resolved lazily, because that takes system calls. */
 export interface Ends {
   readonly remote: string
   readonly local: string
   readonly isTls?: boolean | undefined
-  /** The user that the verified certificate of the client names. */
+  /** The user named by the client's verified certificate. */
   readonly certificateName?: string | undefined
 }
 
-/** The output to the socket. */
+/** The socket operations that a connection uses. */
 export interface Outlet extends Ends {
-  /** Sends the first `length` bytes, and returns how many the kernel has not taken yet; 0: none. */
+  /** Sends the first `length` bytes. Returns the number of bytes still queued for the kernel. */
   write(bytes: Buffer, length: number): number
   pauseReading(): void
   resumeReading(): void
@@ -57,15 +57,15 @@ export interface Outlet extends Ends {
 /** Processes the requests of a connection. */
 export interface Conversation {
   readonly isAuthenticated: boolean
-  /** Called before the requests of one chunk; they all run with this time. */
+  /** Called before each batch of requests. They all use `nowMs` as the current time. */
   onTurnStart?(nowMs: number): void
   onTurnEnd?(): void
-  /** Called once for each turn. True: its requests are scanned for `onAhead`. */
+  /** Called once per turn. Return true to receive `onLookahead` calls. */
   wantsScan?(): boolean
-  /** These requests follow; `scan` contains their keys. Only a hint. */
+  /** A prefetch hint: `scan` contains the keys of the upcoming requests. */
   onAhead?(scan: RequestScan): void
   onRequest(args: Args): void
-  /** The kernel has taken output that had to wait. */
+  /** Called when queued output has been written to the kernel. */
   onDrain?(): void
   onClose(reason: CloseReason): void
 }
@@ -115,7 +115,7 @@ export class Connection {
   readonly conversation: Conversation
   readonly ends: Ends
   outputLimits: OutputLimits = unlimitedOutput()
-  /** Subscribers and monitors send nothing for long times: `timeout` does not apply to them. */
+  /** Exempts subscribers and monitors, which are normally idle, from `timeout`. */
   isIdleExempt = false
   /** When the client was last seen authenticated; before that, when it connected. */
   knownMs: number
@@ -126,7 +126,7 @@ export class Connection {
   /** True while a request runs: output must not be sent in the middle of a reply. */
   isRunning = false
   isDirty = false
-  /** Holds output back for a moment, because more replies are pending. */
+  /** True while output is briefly delayed so that it can be sent together with pending replies. */
   isKeeping = false
   isClosed = false
   readonly #context: ConnectionContext
@@ -146,9 +146,9 @@ export class Connection {
   #closeReason: CloseReason = 'client'
   #outletBytes = 0
   #replyStart = 0
-  /** Output to send after the reply being written; null: none. */
+  /** Messages to send after the current reply, if any. */
   #afterReply: Buffer[] | null = null
-  /** When the client last read output, or when output was first sent after it had read everything. */
+  /** When output last made progress: the client read some, or a write began on an empty queue. */
   movedMs: number
 
   constructor(
@@ -195,13 +195,13 @@ export class Connection {
     return this.#outletBytes + this.writer.length + this.#pending.output.length + this.#pending.waitingBytes
   }
 
-  /** The part of them that waits only for the client. */
+  /** The part of `queuedBytes` that is ready to send and not blocked behind a pending reply. */
   get unsentBytes(): number {
     const { isInUse, output } = this.#pending
     return this.#outletBytes + (isInUse ? output.length : this.writer.length)
   }
 
-  /** Is there output that the kernel has not taken yet? */
+  /** True if output is still queued for the kernel. */
   get hasUnsent(): boolean {
     return this.#outletBytes > 0
   }
@@ -237,7 +237,7 @@ export class Connection {
     this.conversation.onDrain?.()
   }
 
-  /** The client will send no more. Its earlier requests are still answered, unless the connection is blocked. */
+  /** Handles EOF from the client. Requests already received still get replies, unless the connection is blocked. */
   onEnd(): void {
     this.#hasEnded = true
     if (this.isBlocked) this.destroy('client')
@@ -272,7 +272,7 @@ export class Connection {
     this.flush()
   }
 
-  /** The stream is closed. This is the last input of a connection. */
+  /** Called when the socket has closed. No further events follow. */
   onClosed(reason: CloseReason): void {
     if (!this.isClosed) this.#closeReason = this.isClosing ? this.#closeReason : reason
     this.isClosed = true
@@ -282,7 +282,7 @@ export class Connection {
     this.conversation.onClose(this.#closeReason)
   }
 
-  /** Stops running requests until `unblock`: the last command waits for something. */
+  /** Stops running requests until `unblock`, while the last command is blocked. */
   block(): void {
     this.#halts |= BLOCKED
   }
@@ -291,7 +291,7 @@ export class Connection {
     if (this.isBlocked) this.#lift(BLOCKED)
   }
 
-  /** Stops reading and running requests until `release` was called as often: a large amount of work is in progress. */
+  /** Applies backpressure: stops reading and running requests until every `hold` has a matching `release`. */
   hold(): void {
     this.#holdsCount++
     this.#halts |= HELD
@@ -303,28 +303,28 @@ export class Connection {
     if (this.#holdsCount === 0) this.#lift(HELD)
   }
 
-  /** Reserves the place of a reply that is not known yet; later requests continue. */
+  /** Reserves a placeholder for a reply that is not known yet. Later requests keep running. */
   reserveReply(): number {
     return this.#pending.open()
   }
 
-  /** Sets the reply of a reserved place; it is sent as soon as everything before it was sent. */
+  /** Fills a placeholder. The reply is sent once all earlier output has been sent. */
   fillReply(place: number, reply: Buffer, start = 0, end = reply.length): void {
     if (this.isClosed) return
     this.#pending.fill(place, reply, start, end)
     this.markDirty()
   }
 
-  /** The same for bytes that are valid during the call only, if `pending.mayPass`. */
+  /** Like `fillReply`, but copies the bytes during the call. Requires `pending.canWriteThrough`. */
   sendReply(place: number, reply: Buffer, start: number, end: number): void {
     if (this.isClosed) return
     this.#pending.pass(place, reply, start, end)
-    // A long reply leaves at once, so that the next one can use the same slab.
+    // Flush a long reply immediately, so that the next one can reuse the slab.
     if (end - start >= longReplyBytesMin && !this.isRunning) this.flush()
     else this.markDirty()
   }
 
-  /** For checking pending replies, and for replacing replies that wait behind an open place. */
+  /** Exposed for inspecting pending replies and replacing those queued behind an open placeholder. */
   get pending(): PendingReplies {
     return this.#pending
   }
@@ -340,7 +340,7 @@ export class Connection {
     this.#afterReply.push(output)
   }
 
-  /** Output was written to `writer` outside a request. */
+  /** Schedules a flush. Call after writing to `writer` outside a request. */
   markDirty(): void {
     if (this.isDirty || this.isClosed) return
     this.isDirty = true
@@ -358,7 +358,7 @@ export class Connection {
     this.#steerReading()
   }
 
-  /** Closes at once; `onClosed` follows when the stream is closed. */
+  /** Closes immediately. `onClosed` follows once the socket has closed. */
   destroy(reason: CloseReason): void {
     if (this.isClosed) return
     this.isClosed = true
@@ -415,7 +415,7 @@ export class Connection {
     this.#steerReading()
   }
 
-  /** Runs requests until a bit of `halts` is set, the turn is used up or no complete request is left. */
+  /** Runs requests until the connection is paused, the turn's budget is spent or no complete request remains. */
   #run(): void {
     const { args, clock, limits, scan, stats } = this.#context
     const parser = this.#parser
@@ -511,8 +511,8 @@ export class Connection {
 }
 
 /**
- * Checks Redis' client-output-buffer-limit: exceeded at once above the hard limit, or after staying above the soft limit for
- * longer than its seconds. The only state is the time since when the soft limit has been exceeded.
+ * Enforces Redis' client-output-buffer-limit, which is exceeded immediately at the hard limit, or after more than
+ * `softSeconds` at the soft limit.
  */
 class OutputGauge {
   #softSinceMs: number
@@ -533,8 +533,8 @@ class OutputGauge {
 }
 
 /**
- * Detects incomplete requests that make no progress (slow-loris clients). The time limit restarts with every larger piece that
- * arrives: a huge value on a slow line is accepted, one byte every ten seconds is not.
+ * Detects partial requests that make no progress (Slowloris). The timeout restarts after every `partialRequestBytes`,
+ * so a huge value on a slow link is accepted but one byte every ten seconds is not.
  */
 class RequestPace {
   #sinceMs: number
@@ -545,7 +545,7 @@ class RequestPace {
     this.#sinceBytes = 0
   }
 
-  /** Call this after each piece of input; `isNew`: the pending request began in this piece. */
+  /** Call after each chunk of input. `isNew` means that the pending request began in this chunk. */
   note(limits: ConnectionLimits, pendingBytes: number, isNew: boolean, bytesIn: number, nowMs: number): void {
     if (pendingBytes === 0) {
       this.#sinceMs = -1
@@ -562,7 +562,7 @@ class RequestPace {
   }
 }
 
-/** The state of a connection that the check needs. */
+/** The connection state that `timeoutReason` needs. */
 interface Observed {
   readonly conversation: { readonly isAuthenticated: boolean }
   readonly isBlocked: boolean
@@ -575,10 +575,10 @@ interface Observed {
 }
 
 /**
- * Checks if a client has been silent for too long.
+ * Returns the close reason if the client has timed out.
  *
- * Before authentication, a client must send a first request soon and authenticate within a second limit. Afterwards only
- * `timeout` applies. A client with much unsent output must keep reading it.
+ * An unauthenticated client has one deadline for its first request and another for authenticating. After that only
+ * `timeout` applies. A client with a large output backlog must keep reading it.
  */
 function silenceOf(
   connection: Observed,

@@ -1,4 +1,6 @@
-/** A reply writer for commands whose replies nobody reads. It copies no value, and allocates nothing for one. */
+/**
+ * A reply writer for commands whose replies are discarded. It never copies values or allocates space for them.
+ */
 import { ReplyWriter } from './reply-writer.ts'
 
 /** The methods that are not overridden write a short line each. The owner truncates the writer after each command. */

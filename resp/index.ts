@@ -1,8 +1,8 @@
 /**
- * RESP [Data]: the public names of the protocol library: requests, replies, connections, a listener and a client.
+ * Public API of the RESP library: requests, replies, connections, a server and a client.
  *
- * Other folders import from this file only. The library handles bytes, order and limits; it has no notion of commands, keys
- * or the mesh.
+ * Other directories must import from this file only. The library handles bytes, ordering and limits, and knows nothing
+ * about commands, keys or the mesh.
  */
 
 export { Args } from './args.ts'

@@ -1,9 +1,9 @@
 /**
- * Large buffers [Machine]: a pool of buffers from 64 KiB on, for long requests, replies and frames.
+ * A pool of buffers of 64 KiB and up, for large requests, replies and frames.
  *
- * The first write to new memory causes a page fault per page, which takes up to forty times as long as the write itself.
- * Memory outside the heap also influences when V8 collects garbage. So buffers are kept for reuse, up to a limit of bytes,
- * and those unused for a while are released. Sizes grow in steps, so that a buffer fits again.
+ * The first write to new memory takes a page fault per page, which costs up to 40 times as much as the write itself.
+ * Off-heap allocations also trigger V8's garbage collector. Buffers are therefore pooled up to a byte limit and
+ * released when idle. Sizes are rounded up to size classes to make reuse likely.
  */
 
 import { Buffer } from 'node:buffer'
@@ -12,16 +12,16 @@ import { withView } from './bytes.ts'
 export const largeBytesMin = 64 * 1024
 /** Up to this size buffers are powers of two; above it there are four steps per doubling. */
 const coarseBytes = 4 * 1024 * 1024
-/** Limit for all kept buffers together, unless `limitLargePool` has lowered it. */
+/** Total size limit of the pool, unless lowered by `limitLargePool`. */
 export const keptBytesMax = 256 * 1024 * 1024
-/** Each use of the pool looks at all kept buffers. */
+/** Bounds the linear scan that every pool operation performs. */
 export const keptCountMax = 1024
-/** A buffer is reused only if at least this share of it is needed. */
+/** A buffer is reused only if at least this fraction of it is needed. */
 const shareMin = 1 / 2
 
 interface Kept {
   readonly buffer: Buffer
-  /** Was in the pool at the last check already. */
+  /** True if unused since the last `dropIdleLarge`. */
   isIdle: boolean
 }
 
@@ -29,12 +29,12 @@ let kept: Kept[] = []
 let keptBytes = 0
 let poolBytesMax = keptBytesMax
 
-/** For a process with little memory. Buffers that are kept already go when they are idle. */
+/** Lowers the limit for a process with little memory. Buffers already pooled are released once idle. */
 export function limitLargePool(bytes: number): void {
   poolBytesMax = bytes
 }
 
-/** A buffer of at least `bytes` bytes, with undefined content. */
+/** Returns an uninitialized buffer of at least `bytes` bytes. */
 export function takeLarge(bytes: number): Buffer {
   if (bytes < largeBytesMin / 2) return withView(Buffer.allocUnsafeSlow(bytes))
   let best = -1
@@ -49,7 +49,7 @@ export function takeLarge(bytes: number): Buffer {
   return buffer
 }
 
-/** The buffer is no longer used. Small buffers, and those beyond the limits, are left to the garbage collector. */
+/** Returns a buffer to the pool. Small buffers and those over the limits are left to the garbage collector. */
 export function giveLarge(buffer: Buffer): void {
   if (buffer.length < largeBytesMin || keptBytes + buffer.length > poolBytesMax) return
   if (kept.length === keptCountMax) return

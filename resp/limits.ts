@@ -1,7 +1,7 @@
 /**
- * Connection limits [Data]: what one connection may cost, and the counters of all connections.
+ * Per-connection resource limits and server-wide connection counters.
  *
- * All connections share these objects. They may change at run time (CONFIG SET), so read them at each use.
+ * All connections share these objects. CONFIG SET can change the limits at runtime, so do not cache their values.
  */
 
 import { defaultParserLimits, type ParserLimits } from './request-parser.ts'
@@ -12,25 +12,25 @@ export interface ConnectionLimits {
   commandsPerTurnMax: number
   /** Time that one connection may run before the others get their turn; slow requests reach this limit first. */
   turnMsMax: number
-  /** More output than this is sent in the middle of a turn. */
+  /** Output is flushed mid-turn once it exceeds this size. */
   flushBytes: number
-  /** Above the first limit of unsent output no more requests are read or run; below the second they continue. */
+  /** High and low watermarks for unsent output, at which reading and running requests pauses and resumes. */
   outputPauseBytes: number
   outputResumeBytes: number
-  /** Above this amount of unread requests the socket of a blocked connection is no longer read. */
+  /** A blocked connection stops reading from its socket above this much buffered input. */
   inputPauseBytes: number
-  /** Pending replies of one connection; further requests wait. */
+  /** Maximum number of pending replies per connection. Further requests wait. */
   pendingMax: number
-  /** Within this time an incomplete request must grow by `partialRequestBytes` or be complete. */
+  /** A partial request must complete or grow by `partialRequestBytes` within this time. */
   partialRequestMs: number
   partialRequestBytes: number
-  /** A client without authentication must send its first complete request within this time. */
+  /** An unauthenticated client must send its first complete request within this time. */
   unauthenticatedMs: number
-  /** It must also authenticate within this time, whatever else it requests. */
+  /** A client must authenticate within this time, regardless of other requests. */
   authenticationMs: number
-  /** Replies that such a client may leave unread: it only gets errors (CVE-2025-21605). */
+  /** Output limit for unauthenticated clients, which only receive errors (CVE-2025-21605). */
   unauthenticatedOutput: OutputLimits
-  /** 0: connections may be idle for ever. */
+  /** 0 disables the idle timeout. */
   idleTimeoutMs: number
   /** A client with more unsent output than `outputPauseBytes` that reads nothing for this long is disconnected. */
   stuckOutputMs: number
@@ -59,7 +59,7 @@ export function defaultConnectionLimits(): ConnectionLimits {
   }
 }
 
-/** Redis' client-output-buffer-limit of one client class; 0: no limit. */
+/** Redis' client-output-buffer-limit for one client class. 0 means no limit. */
 export interface OutputLimits {
   hardBytes: number
   softBytes: number

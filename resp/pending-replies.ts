@@ -1,10 +1,9 @@
 /**
- * Pending replies [Machine]: keeps the places of replies that are not known yet, so that replies leave in the order of the
- * requests.
+ * Keeps replies in request order when some of them are not known yet.
  *
- * A command that waits (for a quorum or another node) reserves a place, and the commands behind it continue and write to the
- * connection's writer as usual. Each place has a position in this byte stream. Output before the first open place may be sent,
- * with the replies of filled places inserted; everything behind it waits.
+ * A command that waits for a quorum or another node reserves a placeholder at the current position in the output
+ * stream. Later commands keep running and write to the connection's writer as usual. Output before the first open
+ * placeholder can be sent, with the replies of filled placeholders spliced in. Everything after it waits.
  */
 import { Buffer } from 'node:buffer'
 import { ReplyWriter } from './reply-writer.ts'
@@ -16,7 +15,7 @@ const compactBytesMin = 65536
 /** Replies of at least this length are sent without copying them. */
 export const longReplyBytesMin = 65536
 
-/** Marks a reply that consists of several pieces. */
+/** Sentinel for a reply that consists of several chunks. */
 const inPieces = Buffer.alloc(0)
 
 /** Sends a reply without copying it, after all output that is ready. */
@@ -24,30 +23,33 @@ export interface LongReplies {
   sendLong(reply: Buffer): void
 }
 
-/** Is notified when pending replies have been sent. */
+/** Notified when pending replies have been sent. */
 export interface AnswerListener {
   onReply(): void
 }
 
 export class PendingReplies {
-  /** Open and filled places that were not sent yet. */
+  /** Number of unsent placeholders, open or filled. */
   count: number
-  /** The number of open places among them. */
+  /** Number of placeholders not yet filled. */
   openCount: number
-  /** Bytes of filled places that wait behind an open one. */
+  /** Bytes in filled placeholders that have not been released yet. */
   waitingBytes: number
   /** Output that may be sent, in order. */
   readonly output: ReplyWriter
   readonly #writer: ReplyWriter
   readonly #longReplies: LongReplies | null
-  /** Place p uses index p & (capacity - 1): its position in the stream, and its reply from start to end once it is known. */
+  /**
+   * Ring buffers indexed by `placeholder & (capacity - 1)`: the stream position and, once filled, the reply and its
+   * range.
+   */
   #positions: number[]
   #replies: (Buffer | null)[]
   #starts: number[]
   #ends: number[]
   readonly #pieces: Map<number, readonly Buffer[]>
   #first: number
-  /** Is notified when everything before place `#awaited` was sent. */
+  /** Notified once everything before placeholder `#awaited` has been sent. */
   #listener: AnswerListener | null
   #awaited: number
   /** Stream position of the writer's first byte, and of the first byte that was not sent yet. */
@@ -78,20 +80,20 @@ export class PendingReplies {
     return this.count > 0 || this.output.length > 0
   }
 
-  /** Is there output to send, although places are open? */
+  /** True if some output can be sent despite open placeholders. */
   get hasReleasable(): boolean {
     if (this.output.length > 0 || this.count === 0) return true
     const index = this.#first & (this.#positions.length - 1)
     return this.#positions[index] !== this.#left || this.#replies[index] !== null
   }
 
-  /** Output up to here is before a place and can no longer be removed. */
+  /** Writer offset of the last placeholder. The writer must not be truncated below it. */
   get fixedLength(): number {
     if (this.count === 0) return 0
     return this.#positions[(this.#first + this.count - 1) & (this.#positions.length - 1)]! - this.#base
   }
 
-  /** Reserves the place of the next reply, or of a reply just written from `length` on. */
+  /** Reserves a placeholder at writer offset `length`, by default the end of the output. */
   open(length = this.#writer.length): number {
     if (this.count === this.#positions.length) this.#grow()
     if (this.count === 0 && this.output.length === 0) {
@@ -113,7 +115,7 @@ export class PendingReplies {
     this.#awaited = this.#first + this.count
   }
 
-  /** Sets the reply of a place. The bytes are not copied until they are sent: they must not change. */
+  /** Fills a placeholder. The bytes are not copied, so they must not change until they are sent. */
   fill(place: number, reply: Buffer, start = 0, end = reply.length): void {
     const index = place & (this.#positions.length - 1)
     const isOpen = place >= this.#first && place < this.#first + this.count && this.#replies[index] === null
@@ -125,13 +127,16 @@ export class PendingReplies {
     this.waitingBytes += end - start
   }
 
-  /** Is this the first place, and may a reply of this length be copied? Up to a slab, that costs less than a buffer of its own. */
+  /**
+   * True if this is the first placeholder and the reply fits in a slab, where copying is cheaper than a separate
+   * buffer.
+   */
   mayPass(place: number, length: number): boolean {
     if (place !== this.#first || this.count === 0 || length === 0) return false
     return this.#positionOf(place) - this.#left + length <= slabBytes
   }
 
-  /** Copies the reply to `output` at once, if `mayPass`. */
+  /** Copies the reply straight to `output`. Requires `canWriteThrough`. */
   pass(place: number, reply: Buffer, start: number, end: number): void {
     if (this.#replies[place & (this.#positions.length - 1)] !== null)
       throw new Error(`pending reply ${place} is not open`)
@@ -142,21 +147,24 @@ export class PendingReplies {
     if (++this.#first === this.#awaited) this.#listener!.onReply()
   }
 
-  /** The same for a long reply in several pieces, which are not copied. */
+  /** Like `fill`, for a long reply in several chunks. */
   fillPieces(place: number, pieces: readonly Buffer[]): void {
     const bytes = pieces.reduce((sum, { length }) => sum + length, 0)
     this.fill(place, inPieces, 0, bytes)
     this.#pieces.set(place, pieces)
   }
 
-  /** Distance from an open place to the reply that begins at `length` in the writer; it never changes. */
+  /**
+   * Byte distance from an open placeholder to the reply at writer offset `length`. Unaffected by sending earlier
+   * output.
+   */
   distanceFrom(place: number, length = this.#writer.length): number {
     return this.#base + length - this.#positionOf(place)
   }
 
   /**
-   * Replaces the replies that begin at these distances behind an open place, in ascending order. Places behind a reply whose
-   * length changes are moved.
+   * Replaces the replies at these distances (in ascending order) after an open placeholder. Later placeholders are
+   * shifted if a reply's length changes.
    */
   replace(openPlace: number, distances: readonly number[], replies: readonly Buffer[]): void {
     if (distances.length === 0) return
@@ -194,7 +202,7 @@ export class PendingReplies {
     return this.#positions[place & (this.#positions.length - 1)]!
   }
 
-  /** Moves everything that may be sent to `output`, and returns that. Or it returns the writer, if that has just these bytes. */
+  /** Moves all sendable bytes to `output` and returns it, or returns the writer itself if it holds exactly those bytes. */
   release(): ReplyWriter {
     const writer = this.#writer
     const mask = this.#positions.length - 1
@@ -271,8 +279,8 @@ const CR = 13
 const MINUS = 45
 
 /**
- * Finds the end of a reply from its lengths, without interpreting it: one loop without recursion, whatever is nested. The bytes
- * are our own replies, so invalid ones are a bug. Returns the index after the reply that begins at `start`.
+ * Returns the index just past the reply that begins at `start`. Follows the length prefixes iteratively at any nesting
+ * depth. The bytes are our own replies, so invalid input is a bug.
  */
 export function replyEnd(bytes: Uint8Array, start: number): number {
   let at = start
@@ -282,7 +290,7 @@ export function replyEnd(bytes: Uint8Array, start: number): number {
     switch (marker) {
       case 36: // $ bulk string
       case 61: // = verbatim string
-      case 33: // ! long error
+      case 33: // ! bulk error
         at = bytes[at + 1] === MINUS ? lineEnd : lineEnd + numberAt(bytes, at + 1) + 2
         break
       case 42: // * array
@@ -292,7 +300,7 @@ export function replyEnd(bytes: Uint8Array, start: number): number {
         at = lineEnd
         break
       case 37: // % map
-      case 124: // | attributes, which stand in front of a reply
+      case 124: // | attributes, which precede a reply
         left += numberAt(bytes, at + 1) * 2 + (marker === 124 ? 1 : 0)
         at = lineEnd
         break
@@ -311,7 +319,7 @@ function endOfLine(bytes: Uint8Array, at: number): number {
 function numberAt(bytes: Uint8Array, at: number): number {
   let value = 0
   for (let byte = bytes[at]!; byte !== CR; byte = bytes[++at]!) {
-    // A negative length would lead back to an earlier line, for ever.
+    // A negative length would jump backward and loop forever.
     if (!(byte >= 48 && byte <= 57)) throw new Error('these bytes are not a reply')
     value = value * 10 + byte - 48
   }

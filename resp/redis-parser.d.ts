@@ -1,5 +1,5 @@
 /**
- * Types [Data] of the redis-parser package, which is published without any type declarations.
+ * Type declarations for the redis-parser package, which ships without any.
  */
 
 declare module 'redis-parser' {

@@ -1,8 +1,8 @@
 /**
- * Reply writer [Machine]: writes replies as RESP2 or RESP3 directly into the connection's output buffer.
+ * Encodes RESP2 and RESP3 replies directly into a connection's output buffer.
  *
- * The buffer is a slab, taken from the pool for the first byte and returned when the kernel has taken the output. A reply
- * that is too long moves to a larger buffer. Writing allocates nothing else.
+ * The buffer is a slab, taken from the pool on the first write and returned once the output has been written to the
+ * kernel. Output that outgrows it moves to a larger buffer. Writing allocates nothing else.
  */
 
 import { Buffer } from 'node:buffer'
@@ -20,7 +20,7 @@ const CR = 13
 const LF = 10
 const ZERO = 48
 
-/** Asked before a reply gets a larger buffer. */
+/** Consulted before the output moves to a larger buffer. */
 export interface GrowthLimit {
   /** The length that the writer may reach. */
   lengthMax(writer: ReplyWriter): number
@@ -95,7 +95,10 @@ export class ReplyWriter {
     this.#lineEnd(at + length)
   }
 
-  /** Writes buffer[0, length), and takes over that buffer of the large pool. If it has room for the earlier output, no second one is needed. */
+  /**
+   * Writes buffer[0, length) as a bulk string and takes ownership of the pooled buffer. If the earlier output fits too,
+   * it becomes the output buffer.
+   */
   adoptBulk(buffer: Buffer, length: number): void {
     const start = this.length + headerBytesMax
     const needed = start + length + 2
@@ -159,7 +162,7 @@ export class ReplyWriter {
     this.doubleText(formatDouble(x))
   }
 
-  /** A double in other digits than those of `formatDouble`. */
+  /** Writes a double that the caller has already formatted. */
   doubleText(text: string): void {
     if (this.protocol === 2) this.bulkText(text)
     else this.#textLine(44, text)
@@ -186,27 +189,27 @@ export class ReplyWriter {
     this.#lineEnd(at + 4 + length)
   }
 
-  /** Bytes that are an encoded reply already. */
+  /** Appends already encoded RESP bytes. */
   raw(bytes: Uint8Array, start: number, end: number): void {
     const at = this.#room(end - start)
     copyBytes(bytes, start, end, this.bytes, at)
     this.length = at + end - start
   }
 
-  /** Makes room for `count` bytes at `length`, and returns the buffer. The caller writes them and advances `length`. */
+  /** Ensures capacity for `count` more bytes and returns the buffer. The caller writes them and advances `length`. */
   reserve(count: number): Buffer {
     this.#room(count)
     return this.bytes
   }
 
-  /** Announces about `count` more bytes: copying a long reply from buffer to buffer would cost more than all else. */
+  /** Preallocates for about `count` more bytes, because repeated regrowth would dominate the cost of a long reply. */
   expect(count: number): void {
     if (count <= longBytesMin) return
-    // An estimate must not stop a reply.
+    // Clamp to the limit, so that an overestimate cannot abort the reply.
     this.#room(Math.min(count, expectedBytesMax, this.#lengthMax() - this.length))
   }
 
-  /** Remembers this position, for a header that is written after its elements were counted. */
+  /** Returns the current position, for inserting a header once its elements have been counted. */
   mark(): number {
     return this.length
   }
@@ -224,12 +227,12 @@ export class ReplyWriter {
     this.#insertHeader(mark, this.protocol === 2 ? 42 : 126, count)
   }
 
-  /** Removes everything written after `length`: a reply that must not be sent, or not in this form. */
+  /** Discards everything written after `length`. */
   truncate(length: number): void {
     if (length < this.length) this.length = length
   }
 
-  /** Like `truncate`, and returns a copy of the removed bytes: a reply that is sent later. */
+  /** Like `truncate`, but returns a copy of the removed bytes for sending later. */
   cut(length: number): Buffer {
     const removed = Buffer.from(this.bytes.subarray(length, this.length))
     this.truncate(length)
@@ -247,7 +250,7 @@ export class ReplyWriter {
     return this.bytes.subarray(0, this.length)
   }
 
-  /** The output was passed on. The slab can be reused only if the socket no longer needs it. */
+  /** Empties the writer. Pass `canReuse` only if the socket no longer references the slab. */
   reset(canReuse: boolean): void {
     if (canReuse) this.#slabs.give(this.bytes)
     this.bytes = nothing
@@ -291,7 +294,7 @@ export class ReplyWriter {
     this.#lineEnd(writeInteger(this.bytes, at + 1, n))
   }
 
-  /** Writes `$length` and returns where the body starts; body and line end fit. */
+  /** Writes `$length`, ensures capacity for the body and CRLF, and returns the body's offset. */
   #bulkHeader(marker: number, length: number): number {
     let at = this.#room(headerBytesMax + length)
     const bytes = this.bytes
@@ -359,12 +362,12 @@ function writeLatin1(bytes: Buffer, at: number, text: string): void {
     bytes.write(text, at, 'latin1')
     return
   }
-  // Scripts reply with all of V8's kinds of strings, so a lookup on `text` for each character would be slow.
+  // Scripts produce every V8 string representation, so `text.charCodeAt` would be a slow megamorphic lookup.
   for (let k = 0, { length } = text; k < length; k++)
     bytes[at + k] = String.prototype.charCodeAt.call(text, k)
 }
 
-// Safe integers as decimal digits, written in place: no string is made.
+// In-place decimal formatting of safe integers, without allocating strings.
 
 /** Number of characters of a safe integer in decimal. */
 export function decimalWidth(n: number): number {

@@ -1,12 +1,12 @@
 /**
- * Request parser [Machine]: parses RESP multibulk and inline requests exactly as Redis 7.0.15 does.
+ * Parses RESP multibulk and inline requests exactly as Redis 7.0.15 does.
  *
- * Requests are read in place; an argument is a pair of offsets. An incomplete request is continued where it stopped and
- * never read again, so a million arguments in small chunks take linear time. Every length is checked when it is announced,
- * and memory grows only with bytes that have arrived.
+ * Requests are parsed in place, and each argument is a pair of offsets. A partial request resumes where it stopped, so
+ * even a million arguments in small chunks take linear time. Every length is validated as soon as it is read, and
+ * memory grows only with the bytes actually received.
  *
- * Behaviour kept from Redis: a NUL byte ends the search for a line end (the line then never completes), and neither the
- * byte behind a header's CR nor the two behind an argument are checked.
+ * Redis quirks are preserved: a NUL byte stops the search for a line end, so the line never completes, and neither the
+ * byte after a header's CR nor the two bytes after an argument are checked.
  */
 import { Buffer } from 'node:buffer'
 import { Args } from './args.ts'
@@ -57,13 +57,13 @@ export class RequestParser {
   readonly #input: InputBuffer
   /** Where parsing continues; from input.start to here the bytes belong to the incomplete request. */
   #at: number
-  /** Arguments announced and not read yet; 0 between requests. */
+  /** Number of arguments still to be read. 0 between requests. */
   #remaining: number
   /** Length of the current argument; -1 until its header was read. */
   #bulkLength: number
   /** How far the line that starts at #at was searched for its end. */
   #searched: number
-  /** The offsets of an incomplete request, so that other connections can use the caller's Args; null: not needed yet. */
+  /** Holds a partial request's offsets, so that other connections can use the caller's Args. Allocated lazily. */
   #partial: Args | null
 
   constructor(limits: ParserLimits) {
@@ -137,7 +137,10 @@ export class RequestParser {
     }
   }
 
-  /** Fast path for a complete request with up to nine arguments below 10,000 bytes. False: no byte was consumed. */
+  /**
+   * Fast path for a complete request with up to nine arguments under 10,000 bytes each. Consumes nothing if it returns
+   * false.
+   */
   #readUsual(args: Args): boolean {
     const { bytes, end } = this.#input
     let at = this.#at
@@ -259,7 +262,10 @@ export class RequestParser {
     return length
   }
 
-  /** Reads a header line at #at: returns a length, NaN for an invalid number, or UNFINISHED, BROKEN, NOTHING (negative). */
+  /**
+   * Reads a header line at #at. Returns the length, NaN for an invalid number, SKIP for a negative one, INCOMPLETE or
+   * INVALID.
+   */
   #readHeader(marker: number, tooLong: string): number {
     const bytes = this.#input.bytes
     const start = this.#at
@@ -288,7 +294,7 @@ export class RequestParser {
     return FAILED
   }
 
-  /** The end of the line at #at; UNFINISHED, or BROKEN if it is too long. Each byte is read once. */
+  /** Returns the end of the line at #at, INCOMPLETE, or INVALID if it is too long. Each byte is scanned once. */
   #findLineEnd(terminator: number): number {
     const bytes = this.#input.bytes
     const start = this.#at
@@ -338,7 +344,7 @@ export class RequestParser {
   }
 }
 
-/** Redis' string2ll: no sign except minus, no leading zero. NOTHING if negative, NaN if it is no 64-bit number. */
+/** Like Redis' string2ll, allows no plus sign or leading zeros. Returns SKIP if negative and NaN if malformed. */
 function parseLength(bytes: Buffer, start: number, end: number): number {
   const isNegative = bytes[start] === 45
   const first = isNegative ? start + 1 : start
@@ -366,13 +372,11 @@ const SINGLE_QUOTE = 39
 const BACKSLASH = 92
 
 /**
- * Splits a typed command line into arguments, with quotes and escapes.
+ * Splits the inline command in bytes[start, end) into `args`. Returns false if its quotes are unbalanced.
  *
- * The rules are those of Redis' sdssplitargs: "..." supports \n \r \t \b \a \xHH and \any, '...' only \', and a closing
- * quote must end its word. A line without quotes is split in place. A line with quotes is copied once, with the unescaped
- * arguments behind the raw line.
- *
- * Fills `args` with the words of bytes[start, end); false if a quote is not closed or ends inside a word.
+ * Follows Redis' sdssplitargs: "..." supports \n \r \t \b \a \xHH and \any, '...' only \', and a closing quote must end
+ * its token. A line without quotes is split in place. A line with quotes is copied once, and the unescaped arguments
+ * are stored after the raw line.
  */
 function splitInline(args: Args, bytes: Buffer, start: number, end: number): boolean {
   if (hasQuote(bytes, start, end)) return splitQuoted(args, bytes, start, end)
@@ -386,7 +390,7 @@ function splitInline(args: Args, bytes: Buffer, start: number, end: number): boo
   }
 }
 
-/** Copies a quoted line to new memory: first the raw line (it may be forwarded), then the words. */
+/** Copies a quoted line to a new buffer: first the raw line, which may be forwarded, then the unescaped arguments. */
 function splitQuoted(args: Args, bytes: Buffer, start: number, end: number): boolean {
   const rawBytes = args.requestEnd - args.requestStart
   const own = Buffer.allocUnsafe(rawBytes + (end - start))
@@ -492,12 +496,12 @@ function hasQuote(bytes: Buffer, start: number, end: number): boolean {
   return false
 }
 
-/** C's isspace: separators between words. */
+/** C's isspace. */
 function isSpace(byte: number): boolean {
   return byte === 32 || (byte >= 9 && byte <= 13)
 }
 
-/** The end of an unquoted word; vertical tab and form feed do not end it, as in Redis. */
+/** As in Redis, vertical tab and form feed do not end an unquoted token. */
 function endsWord(byte: number): boolean {
   return byte === 32 || byte === 10 || byte === 13 || byte === 9
 }
@@ -516,11 +520,11 @@ const shrinkBytesMin = 262144
 const ownBytesMin = 1024
 
 /**
- * The unread bytes of one connection.
+ * Buffers a connection's unread input.
  *
- * A chunk is read in place. Only the rest that is unread at the end of the turn is copied, so a few bytes never keep a
- * whole socket chunk in memory. The cost of copying stays linear: the buffer doubles, and bytes move to the front only if
- * at least as many bytes before them were consumed.
+ * Chunks are parsed in place. Only what remains unread at the end of the turn is copied, so a few bytes never pin a
+ * whole socket chunk. Copying is amortized linear: the buffer doubles, and is compacted only when at least as many
+ * bytes have been consumed as remain.
  */
 export class InputBuffer {
   bytes: Buffer
@@ -559,7 +563,7 @@ export class InputBuffer {
     return moved
   }
 
-  /** End of the turn: releases the chunk, and memory no longer needed. Returns the same as `append`. */
+  /** Ends the turn, releasing the chunk and any excess memory. Returns how far the unread bytes moved toward the front. */
   settle(): number {
     const live = this.end - this.start
     if (live === 0) {

@@ -1,9 +1,9 @@
 /**
- * Request scan [Machine]: finds the first key of each of the next requests in a pipeline, before any of them runs.
+ * Scans ahead in a pipeline to find the first key of each upcoming request.
  *
- * Memory access is slow, so the keys of thirty requests can be prefetched together instead of one after the other. Only
- * complete multibulk requests in their usual form are scanned; the scan ends at anything else. It is only a hint: a misread
- * request would merely run more slowly.
+ * This lets about 30 keys be prefetched together instead of taking their cache misses one at a time. The scan stops at
+ * anything other than a complete, ordinary multibulk request. The result is only a hint, so a misparsed request merely
+ * runs more slowly.
  */
 
 import type { Buffer } from 'node:buffer'
@@ -11,7 +11,7 @@ import type { Buffer } from 'node:buffer'
 const REQUESTS_MAX = 32
 const ARGUMENTS_MAX = 64
 const KEY_BYTES_MAX = 256
-/** `EVALSHA sha1 numkeys key` is known by the length of argument 1, and by the letter before `\r\n$40\r\n`. */
+/** `EVALSHA sha1 numkeys key` is recognized by the length of argument 1 and the letter before `\r\n$40\r\n`. */
 const SHA_BYTES = 40
 const SHA_HEAD_BYTES = 8
 const LETTER_A = 1
@@ -24,7 +24,7 @@ export class RequestScan {
   /** The first key of each scanned request is bytes[starts[i], ends[i]); requests without one are left out. */
   readonly starts: Int32Array
   readonly ends: Int32Array
-  /** Argument 2 of the same requests, or 0 and 0. */
+  /** Range of argument 2 of each request, or [0, 0) if it was not recorded. */
   readonly nextStarts: Int32Array
   readonly nextEnds: Int32Array
   count: number
@@ -43,7 +43,7 @@ export class RequestScan {
     this.#end = 0
   }
 
-  /** Scans the requests from `from` on, where a request must begin. */
+  /** `from` must be the start of a request. */
   scan(bytes: Buffer, from: number, end: number): void {
     this.bytes = bytes
     this.count = 0
@@ -65,7 +65,7 @@ export class RequestScan {
     this.until = 0
   }
 
-  /** Where the request after the one at `at` begins, or -1 if the scan ends here. */
+  /** Scans the request at `at`. Returns the start of the next one, or -1 to stop. */
   #request(bytes: Buffer, at: number, end: number): number {
     if (at + 3 >= end || bytes[at] !== STAR) return -1
     let argumentCount = 0
@@ -86,7 +86,7 @@ export class RequestScan {
     return at <= end ? at : -1
   }
 
-  /** Where the argument begins whose header is at `at`, or -1; `#end` is its end. */
+  /** Parses the bulk header at `at`. Returns the argument's start and sets `#end`, or returns -1. */
   #argument(bytes: Buffer, at: number, end: number): number {
     if (at + 3 >= end || bytes[at] !== DOLLAR) return -1
     let length = bytes[at + 1]! - 48

@@ -1,9 +1,10 @@
 /**
- * Server [Adapter]: the listener: creates a connection for each socket, and limits what one client can cost the others.
+ * The RESP listener. Creates a Connection for each socket and limits the impact one client can have on others.
  *
- * Per chunk there is one clock reading and one try/catch. Per event loop round there is one flush of all connections with
- * output: a write between two reads wakes its client at once and costs twice as much. Every half second one sweep checks
- * all timeouts of all connections, without a timer per socket. A thrown error closes one connection, an accept error none.
+ * Each chunk costs one clock read and one try/catch. Output is flushed once per event loop iteration, because a write
+ * between two reads wakes the client immediately and costs twice as much. A single sweep every 500 ms checks all
+ * timeouts, avoiding per-socket timers. An exception closes only the affected connection, and an accept error closes
+ * none.
  */
 
 import { Buffer } from 'node:buffer'
@@ -39,11 +40,11 @@ export interface ServerOptions {
   clock: { nowMs(): number }
   socketIo?: SocketIo
   onConnection(connection: Connection): Conversation
-  /** The id of a new connection, if other listeners give ids too. */
+  /** Allocates connection ids, for listeners that share an id space. */
   nextId?(): number
   /** The error text for a rejected client ('DENIED ...'), or undefined to accept it. */
   accept?(remoteAddress: string): string | undefined
-  /** A client has begun a TLS handshake on the plain port, and is closed. */
+  /** Called before closing a client that started a TLS handshake on the plaintext port. */
   onTlsHello?(remoteAddress: string): void
   /** Errors that are not sent to a client as a reply. */
   onError?(what: string, error: unknown): void
@@ -54,7 +55,7 @@ export interface ServerOptions {
 export interface RunningServer {
   readonly port: number
   readonly connections: ReadonlyMap<number, Connection>
-  /** Serves a client of another port, which has done its TLS handshake. */
+  /** Takes over a client that completed its TLS handshake on another port. */
   adopt(client: TlsClient): void
   /** Sends output written outside of requests now, instead of at the end of this event loop turn. */
   flush(): void
@@ -69,7 +70,10 @@ const KEPT_MS = 1
 const tickMs = 500
 const refusalLingerMs = 1000
 const refusedMax = 1000
-/** Keep-alive is enabled for at most this many clients per tick; after a rush the others follow in the next ticks. */
+/**
+ * Maximum number of clients per tick for which keep-alive is enabled. A burst of connections is spread over several
+ * ticks.
+ */
 const keptAlivePerTick = 500
 
 export async function startServer(options: ServerOptions): Promise<RunningServer> {
@@ -102,7 +106,7 @@ class Listener implements RunningServer {
   #nextId: number
   readonly #events: SocketEvents
   readonly #tick: () => void
-  /** One for each `close` that waits: a later call may cut the grace time short. */
+  /** One resolver per pending `close` call. A later call may shorten the grace period. */
   readonly #onEmpty: (() => void)[]
 
   constructor(options: ServerOptions) {
@@ -230,8 +234,8 @@ class Listener implements RunningServer {
   }
 
   /**
-   * Frees a place by closing the oldest client without authentication, which had the most time to authenticate. False if
-   * all clients are authenticated.
+   * Closes the oldest unauthenticated client, which has had the most time to authenticate. Returns false if there is
+   * none.
    */
   #makeRoom(): boolean {
     for (const connection of this.#strangers) {
@@ -244,7 +248,7 @@ class Listener implements RunningServer {
     return false
   }
 
-  /** Sends the reason and closes; the socket stays open a moment so that a reset does not lose the text. */
+  /** Sends the error and closes. The socket lingers briefly so that a TCP reset does not discard the message. */
   #refuse(outlet: ClientOutlet, text: string): void {
     this.#options.stats.connectionsRejected++
     if (this.#refused.size >= refusedMax) {

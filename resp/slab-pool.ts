@@ -1,10 +1,10 @@
 /**
- * Slab pool [Machine]: output buffers shared by all connections, of 128 KiB by default.
+ * A pool of output buffers (slabs) shared by all connections, 128 KiB each by default.
  *
  * A connection holds a slab only while it has unsent output, so a few slabs serve thousands of connections.
  *
- * In a mesh, every connection may hold output at once, because its replies wait for other nodes. A new buffer for each reply
- * would cost a full garbage collection every 50 ms. So a pool may have another one below it, with smaller slabs and more of them.
+ * In a mesh, all connections may hold output at the same time while their replies wait for other nodes. Allocating a
+ * buffer per reply would cause a full GC every 50 ms, so a pool can delegate to another with more, smaller slabs.
  */
 
 import { Buffer } from 'node:buffer'
@@ -14,7 +14,7 @@ import { Spares } from './spares.ts'
 
 export const slabBytes = 131072
 
-/** Slabs taken between two looks for idle ones: minutes under a steady load, so that slabs for frequent peaks are kept. */
+/** Number of takes between trims of idle slabs. This is minutes under steady load, so slabs for frequent peaks are kept. */
 export const takesPerLook = 65536
 
 export class SlabPool {
@@ -32,7 +32,7 @@ export class SlabPool {
     return this.#free.count
   }
 
-  /** The smallest slab with so many bytes, which are at most `bytes`. */
+  /** Returns the smallest slab that holds `needed` bytes, which must not exceed `bytes`. */
   take(needed = this.bytes): Buffer {
     if (this.#smaller !== null && needed <= this.#smaller.bytes) return this.#smaller.take(needed)
     return this.#free.take()
@@ -46,7 +46,7 @@ export class SlabPool {
   }
 }
 
-/** For the connections of a server. Each of the three sizes keeps 8 MiB at most. */
+/** Creates the pool for a server's connections. Each of its three size classes retains at most 8 MiB. */
 export function slabsForClients(): SlabPool {
   return new SlabPool(64, slabBytes, new SlabPool(512, 16_384, new SlabPool(2048, 4096)))
 }

@@ -10,7 +10,7 @@ import { SocketWriter } from './socket-writer.ts'
 
 const pieceBytes = 4 * 1024 * 1024
 
-/** The outlet of an accepted client, with or without TLS, as its listener sees it. */
+/** The listener's view of an accepted client socket, with or without TLS. */
 export interface ClientOutlet extends Outlet {
   readonly socket: net.Socket
   connection: Connection | undefined
@@ -23,9 +23,9 @@ export interface ClientOutlet extends Outlet {
 export interface SocketEvents {
   /** The first `length` bytes of `chunk` are valid only during this call. */
   onRead(outlet: ClientOutlet, chunk: Buffer, length: number): void
-  /** The kernel has taken output that had to wait. */
+  /** Called when queued output has been written to the kernel. */
   onWritten(outlet: ClientOutlet): void
-  /** The client will send no more. */
+  /** Called on EOF from the client. */
   onEnd(outlet: ClientOutlet): void
   onClosed(outlet: ClientOutlet, hadError: boolean): void
 }
@@ -33,7 +33,7 @@ export interface SocketEvents {
 export class SocketOutlet implements ClientOutlet {
   readonly socket: net.Socket
   connection: Connection | undefined
-  /** Is TCP keep-alive enabled? */
+  /** True once TCP keep-alive has been enabled. */
   isKeptAlive: boolean
   readonly #writer: SocketWriter
   /** Counts up to 2: TCP_NODELAY is set before the second write. */
@@ -72,7 +72,7 @@ export class SocketOutlet implements ClientOutlet {
 
   /** If the result is 0, the kernel has copied everything and the bytes may be reused. */
   write(bytes: Buffer, length: number): number {
-    // Written in pieces, to see whether a slow client reads anything.
+    // Write in chunks, so that a slow client's progress is visible.
     for (let at = 0; at < length; at += pieceBytes) {
       // Nagle's algorithm never delays the first write, and a client with a single request gets only one.
       if (this.#writesCount < 2 && ++this.#writesCount === 2) this.socket.setNoDelay(true)
@@ -94,7 +94,7 @@ export class SocketOutlet implements ClientOutlet {
     this.socket.resume()
   }
 
-  /** Output written before is still sent: the stream ends after it. */
+  /** Closes the socket after sending any queued output. */
   close(): void {
     // If the client has closed its side already, there is nothing to wait for: the kernel sends the remaining data and the
     // FIN by itself.
@@ -109,9 +109,9 @@ export class SocketOutlet implements ClientOutlet {
 
 function ignore(): void {}
 
-/** Addresses as Redis writes them: IPv6 in brackets, IPv4 as such even if it came over IPv6. */
+/** Formats an address as Redis does: IPv6 in brackets, and IPv4-mapped addresses as plain IPv4. */
 export function endpoint(address: string | undefined, port: number | undefined): string {
-  // A client that has disconnected already has no address any more.
+  // A disconnected socket has no address.
   if (address === undefined) return '?:0'
   const plain = address.startsWith('::ffff:') ? address.slice(7) : address
   return plain.includes(':') ? `[${plain}]:${port}` : `${plain}:${port}`

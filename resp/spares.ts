@@ -1,12 +1,13 @@
 /**
- * Spares [Machine]: objects that are used again, so that a command or a frame allocates none.
+ * An object pool that lets commands and frames run without allocating.
  *
- * The spare that was given last is taken first, because it is still in the processor's cache. A rare peak needs more spares, which
- * then collect at the bottom of the stack. If they were not used for long, half of them are released. Otherwise the process would
- * grow for hours: each peak shuffles the stack, and so each spare would in the end hold the longest buffer that it may keep.
+ * The pool is LIFO, because the most recently released object is still in the CPU cache. Objects created for a rare
+ * peak collect at the bottom of the stack, and half of those that stay idle are dropped periodically. Otherwise memory
+ * would grow for hours: each peak reorders the stack, so every object would eventually retain the largest buffer it is
+ * allowed to.
  */
 
-/** With the default, fewer than one of a hundred takes makes an item that was released before. */
+/** With this default, fewer than 1% of takes have to re-create a trimmed item. */
 const TAKES_PER_SPARE = 64
 
 export class Spares<Item> {
@@ -14,11 +15,11 @@ export class Spares<Item> {
   readonly #countMax: number
   readonly #make: () => Item
   readonly #takesPerLook: number
-  /** So many items at the bottom were not used since the last look. */
+  /** Number of items at the bottom of the stack that have not been used since the last trim. */
   #idleCount = 0
   #takesCount = 0
 
-  /** Items beyond `countMax` are left to the garbage collector. `takesPerLook`: how long an item may be idle. */
+  /** Items beyond `countMax` are left to the garbage collector. Idle items are trimmed every `takesPerTrim` takes. */
   constructor(countMax: number, make: () => Item, takesPerLook = countMax * TAKES_PER_SPARE) {
     this.#countMax = countMax
     this.#make = make
@@ -36,7 +37,7 @@ export class Spares<Item> {
     return item ?? this.#make()
   }
 
-  /** Nothing may refer to the item any more. */
+  /** Returns an item to the pool. No references to it may remain. */
   give(item: Item): void {
     if (this.#items.length < this.#countMax) this.#items.push(item)
   }

@@ -11,17 +11,20 @@ import { slabBytes } from './slab-pool.ts'
 import type { SocketIo } from './socket-io.ts'
 import { type ClientOutlet, endpoint, type SocketEvents } from './socket-outlet.ts'
 
-/** The stream would encrypt all that it is given at once, into as much memory again, and report no progress until the end. */
+/**
+ * Large writes are chunked. Otherwise the stream would encrypt everything up front, doubling memory and reporting no
+ * progress.
+ */
 const pieceBytes = 262144
 
 /** A client whose handshake is complete. */
 export interface TlsClient {
   readonly socket: TLSSocket
-  /** Undefined: it has shown no certificate. Empty: the certificate is valid, but names no user. */
+  /** Undefined if the client presented no certificate. Empty if the certificate is valid but names no user. */
   readonly certificateName: string | undefined
 }
 
-/** Do these first bytes of a connection begin a TLS handshake (RFC 8446 5.1)? */
+/** True if a connection's first bytes start a TLS handshake (RFC 8446 5.1). */
 export function isTlsHello(bytes: Buffer): boolean {
   return bytes[0] === 0x16 && bytes[1] === 3 && bytes[5] === 1
 }
@@ -35,7 +38,7 @@ export class TlsOutlet implements ClientOutlet {
   connection: Connection | undefined = undefined
   queuedBytes = 0
   isKeptAlive = false
-  /** The stream has only the first of these pieces. */
+  /** Queued chunks. Only the first has been passed to the stream. */
   readonly #pieces: Buffer[] = []
   readonly #events: SocketEvents
   readonly #io: SocketIo
@@ -54,7 +57,7 @@ export class TlsOutlet implements ClientOutlet {
     this.#events = events
     this.#io = io
     io.read(socket, chunk, (bytes, length) => socket.destroyed || events.onRead(this, bytes, length))
-    // After an error of TLS, such as a changed record, node:tls leaves the socket open.
+    // node:tls leaves the socket open after a TLS error, such as a tampered record.
     socket.on('error', () => socket.destroy())
     socket.on('end', () => events.onEnd(this))
     socket.on('close', (hadError) => events.onClosed(this, hadError))

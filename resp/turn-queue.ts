@@ -1,16 +1,15 @@
 /**
- * Turn queue [Machine]: schedules connections: those that used up their turn wait for the next one, those with output wait
- * for the end of the round.
+ * Schedules connections round-robin when they exhaust their turn, and flushes output at the end of each event loop
+ * iteration.
  *
- * One waiting connection runs between two polls of the network, so a pipeline of a million commands delays other clients by
- * one turn at most. A connection with pending replies from other nodes holds its output back for a moment, so that the
- * replies of a pipeline leave in one write. There are no timers here: `wake` requests a call of `onWake`, `wakeSoon` a call
- * of `onMoment`.
+ * One waiting connection runs between network polls, so a pipeline of a million commands delays other clients by at
+ * most one turn. A connection awaiting replies from other nodes is briefly corked, so that a pipeline's replies go out
+ * in one write. Timers are injected: `wake` schedules `onWake`, and `wakeSoon` schedules `onCorkTimeout`.
  */
 
 import type { Turns, TurnTaker } from './connection.ts'
 
-/** Every dirty connection holds a slab, so a message to thousands of clients is sent in groups. */
+/** Every dirty connection holds a slab, so a message to thousands of clients is flushed in batches. */
 const dirtyMax = 256
 
 export class TurnQueue<Taker extends TurnTaker> implements Turns {
@@ -21,10 +20,10 @@ export class TurnQueue<Taker extends TurnTaker> implements Turns {
   #waiting: Taker[]
   #next: number
   #dirty: Taker[]
-  /** Connections that hold output back until it is complete or the moment has passed; some are done already. */
+  /** Connections corked until their replies are complete or the timeout fires. Some may already have been flushed. */
   #keeping: Taker[]
 
-  /** `wakeSoon` must call back within a millisecond or two, the longest time that output is held back; without it, none is. */
+  /** `wakeSoon` bounds how long output is corked and must call back within 1-2 ms. Without it, output is never corked. */
   constructor(wake: () => void, wakeSoon: (() => void) | null = null) {
     this.#wake = wake
     this.#wakeSoon = wakeSoon
@@ -47,7 +46,7 @@ export class TurnQueue<Taker extends TurnTaker> implements Turns {
     else this.#schedule()
   }
 
-  /** Called as requested by `wake`: returns the next connection, if any. */
+  /** Callback for `wake`. Returns the next connection to run, if any. */
   onWake(): Taker | undefined {
     this.#isAwaited = false
     const connection = this.#waiting[this.#next]
@@ -78,7 +77,7 @@ export class TurnQueue<Taker extends TurnTaker> implements Turns {
     }
   }
 
-  /** Called as requested by `wakeSoon`: sends the output that is still held back. */
+  /** Callback for `wakeSoon`. Flushes the connections that are still corked. */
   onMoment(): void {
     this.#isMomentAwaited = false
     const keeping = this.#keeping

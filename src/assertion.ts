@@ -1,33 +1,33 @@
 /**
- * Assertion [Rule]: stops a node whose own state has become impossible.
+ * Assertions that stop a node when one of its invariants is violated.
  *
- * A node with a wrong term or a wrong count could confirm a write that it will lose. The mesh survives a node that stops,
- * but not one that goes on with wrong state. So assertions are always on. Write one like this:
+ * A node with a wrong term or count could acknowledge a write that it later loses. The mesh tolerates a node that
+ * stops, but not one that keeps running with corrupt state, so assertions are always enabled. Write them like this:
  *
- *     if (term <= promised) assertionFailed('A promise only rises.', { slot, term, promised })
+ *     if (term <= promised) assertionFailed('The promised term must increase.', { slot, term, promised })
  *
- * While the rule holds this costs one comparison, and allocates nothing.
+ * While the invariant holds, this costs one comparison and does not allocate.
  *
- * Never assert what a client or a peer has sent, terms included. Check it, and refuse it: every copy gets the same
- * request or effect, so an assertion on it would stop all of them.
+ * Never assert on input from a client or peer, including terms. Validate and refuse it instead: every replica receives
+ * the same request or effect, so an assertion would stop all of them.
  */
 
-/** The values that explain a failure. Keys and values of clients do not belong here, because this goes to the log. */
+/** Diagnostic values for a failure. They are logged, so never include client keys or values. */
 export type AssertionState = Readonly<Record<string, number | string | boolean | null | undefined>>
 
 export class AssertionFailure extends Error {
   override readonly name = 'AssertionFailure'
 }
 
-/** The rule is a sentence that says what should be true. */
+/** `invariant` describes what should have been true. */
 export function assertionFailed(rule: string, state: AssertionState = {}): never {
   throw new AssertionFailure(`${rule} State: ${JSON.stringify(state)}`)
 }
 
-/** Gets an error that a part has caught. The owner of the node decides in one place whether the node goes on. */
+/** Receives errors caught by a component, so that the node's owner decides in one place whether to keep running. */
 export type OnError = (what: string, error: unknown) => void
 
-/** Wraps a callback that the event loop calls: what it throws ends one node, and not the process that hosts the node. */
+/** Wraps an event loop callback so that an exception stops only the node, not its host process. */
 export type Guard = <A = void, B = void, C = void>(
   run: (a: A, b: B, c: C) => void,
 ) => (a: A, b: B, c: C) => void

@@ -1,6 +1,6 @@
 /**
- * Package index [Adapter]: what a program gets by importing `hypercache-mesh`. The node is loaded at the first start, so a program
- * that only uses the client does not pay for it.
+ * Entry point of the `hypercache-mesh` package. The server code is loaded lazily, so an application that uses only the
+ * client does not pay for it.
  */
 /// <reference types="node" preserve="true" />
 /// <reference lib="esnext.disposable" preserve="true" />

@@ -1,8 +1,8 @@
 /**
- * Ages [Rule]: the order in which members became up, oldest first.
+ * Orders members by age, oldest first.
  *
- * The leader numbers members as it moves them up, so age is agreed and needs no clocks. Members with equal numbers are
- * ordered by address: by host, then by port number.
+ * The leader assigns each member an up number when it promotes it to `up`, so all nodes agree on age without using
+ * clocks. Ties are broken by address: host first, then port number.
  */
 import { compareAddresses } from '../member.ts'
 
@@ -11,7 +11,7 @@ interface Aged {
   readonly address: string
 }
 
-/** Below zero if `a` is older. A member that was never up is younger than every member that was. */
+/** Negative if `a` is older. A member that was never up is younger than every member that was. */
 export function compareAges(a: Aged, b: Aged): number {
   if (a.upNumber !== b.upNumber) {
     if (a.upNumber === 0) return 1

@@ -1,10 +1,10 @@
 /**
- * Agreement [Machine]: one node's part in the agreement about which nodes are members of the mesh.
+ * Implements the local node's side of the membership agreement protocol.
  *
- * Every input (a peer's envelope, a new life, a silent member, a command) becomes one step from one state to the next, made
- * by pure rules. Events are the difference between the two states. Once a second the node updates its row of the
- * reachability table, acts as the leader if it is the leader, and sends its version to a peer. Liveness and split-brain
- * decisions come from outside (life.ts).
+ * Every input (a peer's envelope, a restarted node, an unreachable member, a command) is a state transition computed by
+ * pure functions. Events are derived by diffing the two states. Once a second the node updates its row of the
+ * reachability table, runs the leader actions if it is the leader, and gossips its version to a peer. Liveness and
+ * split-brain decisions are supplied by life.ts.
  */
 import { memberDc } from '../datacenter.ts'
 import { compareAddresses, type MemberRecord } from '../member.ts'
@@ -40,15 +40,18 @@ import { increment, lifeKey } from './vector-clock.ts'
 
 export interface AgreementHooks {
   emit(event: AgreementEvent): void
-  /** This node's own belief; true for an id of which it has never heard. */
+  /** The local failure detector's view. True for unknown ids. */
   isReachable(id: string): boolean
-  /** A random alive peer, never this node. */
+  /** Returns a random live peer, never this node. */
   pickPeer(): Peer | undefined
-  /** Did this mesh end for this node? Then do not accept its state again from other nodes that still wait to join it. */
+  /**
+   * True if this node has abandoned that mesh. Its state must then not be accepted again from nodes still waiting to
+   * join it.
+   */
   isOver(state: MeshState): boolean
-  /** The last state of the former life of this node. */
+  /** The last state held by this node's previous generation. */
   formerState?(): MeshState
-  /** This peer is in no mesh either. */
+  /** Called when neither the peer nor this node has a mesh state. */
   onNothingHeld?(peerId: string): void
 }
 
@@ -58,12 +61,12 @@ export interface FormerMember extends Removal {
 
 /** Ticks between two purges of expired removal records. */
 const PURGE_TICKS = 60
-/** While the mesh is converged and unchanged, only every n-th tick runs in full, to find a node that differs nevertheless. */
+/** While the mesh is converged and unchanged, only every nth tick runs in full, to catch undetected divergence. */
 const SETTLED_TICKS = 5
 
 export class Agreement {
   readonly counters: AgreementCounters
-  /** While set, this exiting node does not mark the state as seen, so the leader does not remove it until `go`. */
+  /** While set, an exiting node does not mark the state as seen, so the leader cannot remove it until `go()`. */
   #lingers = false
   readonly #self: MemberRecord
   readonly #selfKey: string
@@ -134,12 +137,12 @@ export class Agreement {
     return this.#leaderIn(this.state)
   }
 
-  /** Have all members of this data centre that must see this version seen it? */
+  /** True if all required members of this data center have seen the current version. */
   get isConverged(): boolean {
     return this.isMember && isConvergedBy(this.#config.book, this.state, this.#dc)
   }
 
-  /** Does the state contain this very life? */
+  /** True if the state contains this node's current generation. */
   get isMember(): boolean {
     return this.state.members.get(this.#self.id)?.birth === this.#self.birth
   }
@@ -148,7 +151,7 @@ export class Agreement {
     return this.isMember ? this.state.members.get(this.#self.id)!.status : undefined
   }
 
-  /** Removed nodes that may return, the latest first. A member with the same id or address has taken the place of the others. */
+  /** Removed nodes that may return, most recent first. Excludes nodes whose id or address belongs to a current member. */
   get formerMembers(): readonly FormerMember[] {
     const { members, removals } = this.state
     if (this.#former?.members === members && this.#former.removals === removals) return this.#former.list
@@ -167,8 +170,8 @@ export class Agreement {
   // Commands
 
   /**
-   * Founds a mesh of this node and all nodes known to be alive. False if this node knows a mesh already. `oldestIds`: these are the
-   * oldest members, in this order.
+   * Bootstraps a mesh from this node and all nodes known to be alive. Returns false if this node already knows a mesh.
+   * The nodes in `oldestIds` become the oldest members, in that order.
    */
   form(
     settings = this.state.settings,
@@ -191,8 +194,8 @@ export class Agreement {
   }
 
   /**
-   * Enters a mesh whose members will all never come back, without being admitted: an operator's last resort. It happens by
-   * itself where that is provable. False if this node is a member already.
+   * Joins, without being admitted, a mesh whose members are all permanently gone. This happens automatically when that
+   * can be proven, and is otherwise an operator's last resort. Returns false if this node is already a member.
    */
   takeOver(): boolean {
     if (this.isMember || this.state.members.size === 0 || this.#end !== 'none') return false
@@ -200,7 +203,10 @@ export class Agreement {
     return true
   }
 
-  /** Continues from a state that contains this very life. False if it does not, or if this node knows a mesh already. */
+  /**
+   * Resumes from `state`. Returns false if it lacks this node's current generation, or if this node already knows a
+   * mesh.
+   */
   resume(state: MeshState): boolean {
     const isIn = state.members.get(this.#self.id)?.birth === this.#self.birth
     if (!isIn || this.state.members.size > 0 || this.#end !== 'none') return false
@@ -209,13 +215,13 @@ export class Agreement {
     return true
   }
 
-  /** With `lingers` the node stays exiting until `go` is called. */
+  /** With `defersRemoval`, the node stays `exiting` until `go()` is called. */
   leave(lingers = false): boolean {
     this.#lingers = lingers
     return this.isMember && this.leaveOf(this.#self.id)
   }
 
-  /** Ends lingering: the leader may remove this node now. */
+  /** Lets the leader remove this node after a `leave` that deferred removal. */
   go(): void {
     this.#lingers = false
     this.#sign()
@@ -223,7 +229,7 @@ export class Agreement {
     this.#spreading.onNews(this.state.members.size)
   }
 
-  /** Asks a member to leave. False if it is unknown or leaving already. */
+  /** Marks a member as leaving. Returns false if it is unknown or already leaving. */
   leaveOf(id: string): boolean {
     const member = this.state.members.get(id)
     const status = member === undefined ? undefined : statusAfterLeave(member.status, this.#config.book)
@@ -232,7 +238,7 @@ export class Agreement {
     return true
   }
 
-  /** Downs members for good; returns how many were not down already. */
+  /** Permanently marks members as down. Returns how many changed status. */
   down(ids: Iterable<string>): number {
     if (!this.#mayChange()) return 0
     const put = givenUp(this.state.members, ids, this.#config.book)
@@ -241,8 +247,8 @@ export class Agreement {
   }
 
   /**
-   * The node will not return. A node that is no member may say so too: all members may be gone. False: the state has no such
-   * node.
+   * Records that a node will never return. Non-members may call this too, because all members may be gone. Returns
+   * false if the node is unknown.
    */
   forget(id: string): boolean {
     const merged = this.#end === 'none' ? forgetNode(this.state, id, removalTimeMs(this.#ports)) : undefined
@@ -250,7 +256,7 @@ export class Agreement {
     return merged !== undefined
   }
 
-  /** Changes a setting of the whole mesh. False: this node is no member. */
+  /** Changes a mesh-wide setting. Returns false if this node is not a member. */
   set(name: string, value: string): boolean {
     if (!this.#mayChange()) return false
     const version = (this.state.settings.get(name)?.version ?? 0) + 1
@@ -264,7 +270,7 @@ export class Agreement {
 
   // Input from peers and from SWIM
 
-  /** Asks the node at `address` for its mesh: it replies with its state, or says that it has none. */
+  /** Requests the state of the node at `address`, which replies even if it has none. */
   pull(address: string): void {
     this.#exchange.sendStatus(address)
   }
@@ -273,18 +279,18 @@ export class Agreement {
     this.#exchange.onMessage(sender, message)
   }
 
-  /** SWIM knows this life to be alive. If it is no member yet, it stays a candidate until a leader admits it. */
+  /** Called when SWIM reports a node alive. A non-member stays a candidate until a leader admits it. */
   onAlive(record: MemberRecord): void {
     if (record.id !== this.#self.id) this.#candidates.add(record, this.state)
   }
 
-  /** A silent candidate is dropped. The reachability table changes on the next tick, also for members that are back. */
+  /** Drops the node as a candidate. The reachability table is updated on the next tick, as it is for recovered members. */
   onUnreachable(id: string): void {
     this.#candidates.byId.delete(id)
     this.#farewells.look()
   }
 
-  /** `isRecovered`: no node is known to miss this version. */
+  /** `isSettled` means that no node is known to be missing the current version. */
   onTick(isRecovered = false): void {
     this.#ticks++
     const { state } = this
@@ -304,13 +310,13 @@ export class Agreement {
     this.#restingState = isRecovered && this.state === state ? state : undefined
   }
 
-  /** This life is over: send nothing more. */
+  /** Stops sending. Called when this generation ends. */
   stop(): void {
     this.#spreading.stop()
     this.#farewells.stop()
   }
 
-  // Steps
+  // State transitions
 
   #onEnvelope(envelope: Envelope): void {
     const { state: remote, digest, seenBits } = envelope
@@ -334,8 +340,9 @@ export class Agreement {
   }
 
   /**
-   * The first state that this life gets may be that of a member that was frozen while it was removed. That member sees the former
-   * life of this node end, and could then win a tie against the rest of the mesh. So it is told what the former life knew.
+   * The first state a new generation receives may come from a member that was removed while stalled. That member would
+   * see our previous generation terminate and could then win a split-brain tie against the rest of the mesh. Send it
+   * our previous generation's state so that it learns of its removal. Returns true if there is such a member.
    */
   #refutes({ members }: MeshState): boolean {
     const former = this.#hooks.formerState?.()
@@ -347,7 +354,7 @@ export class Agreement {
     return removed.length > 0
   }
 
-  /** A change made by this node: it raises the version, and only this node has seen the result. */
+  /** Applies a local change: increments the version and resets the seen set to this node. */
   #change(merged: Merged): void {
     const before = this.state
     const { state } = merged
@@ -368,7 +375,10 @@ export class Agreement {
     if (merged !== undefined) this.#change(merged)
   }
 
-  /** After every step: mark the state as seen, drop candidates that became members, and emit the differences as events. */
+  /**
+   * Runs after every transition: marks the state as seen, drops admitted candidates and emits events for the
+   * differences.
+   */
   #settle(before: MeshState, { touched }: Merged): void {
     const after = this.state
     this.#sign()
@@ -384,13 +394,12 @@ export class Agreement {
     this.#noticeEnd()
   }
 
-  /** Marks the current state as seen by this node. */
   #sign(): void {
     const isExiting = this.status === 'exiting'
     if (!this.isMember || (this.#lingers && isExiting)) return
     const { seen } = this.#history
     this.#history.seen = seen.with(this.#self.id)
-    // The leader removes an exiting member only after this mark.
+    // The leader removes an exiting member only after that member has seen the state.
     if (isExiting && this.#history.seen !== seen) this.#farewells.requestRemoval(this.leaderId)
   }
 
@@ -406,12 +415,12 @@ export class Agreement {
     this.#outbox.flush()
   }
 
-  /** A node whose life is over makes no changes; it only passes on the state it holds. */
+  /** A downed or removed node makes no changes. It only relays the state it holds. */
   #mayChange(): boolean {
     return this.#end === 'none' && this.isMember
   }
 
-  // The tick
+  // Periodic work
 
   #purgeRemovals(): void {
     const kept = expireRemovals(this.state.removals, removalExpiryTimeMs(this.#ports))
@@ -428,7 +437,7 @@ export class Agreement {
     this.#change({ state: { ...this.state, reachability }, touched })
   }
 
-  /** A life is terminated for good once a later life of the same node is known. */
+  /** A member is `terminated` once a later generation of the same node is known. */
   #statusOf(id: string): ReachabilityStatus {
     const next = this.#candidates.byId.get(id)
     if (next !== undefined && next.birth > (this.state.members.get(id)?.birth ?? next.birth))
@@ -436,7 +445,7 @@ export class Agreement {
     return this.#hooks.isReachable(id) ? 'reachable' : 'unreachable'
   }
 
-  /** Runs between two ticks: a member is leaving, and perhaps all members have seen its latest status. */
+  /** Runs between ticks while a member is leaving, in case all members have now seen its latest status. */
   #letGo(): void {
     if (!this.#mayChange()) return
     if (this.#farewells.isSeen) this.#takeSteps()
@@ -497,12 +506,12 @@ interface FoundingSettings extends LeaderSettings {
 }
 
 /**
- * The state with which a new mesh begins.
+ * Builds the initial state of a new mesh.
  *
- * The founder admits all nodes it knows to be alive, and moves them up at once. So nodes that start together are members
- * from the first version on, and clients never see a mesh of one node that still has to grow.
+ * The bootstrapping node admits all nodes it knows to be alive and promotes them immediately. Nodes that start together
+ * are therefore members from the first version, and clients never see a transient single-node mesh.
  *
- * `before` has no members; its removal records are kept.
+ * `before` has no members. Its removal records are kept.
  */
 function firstState(
   before: MeshState,
@@ -513,7 +522,7 @@ function firstState(
 ): Merged {
   const { id, birth, address, roles } = self
   const founder: StateMember = { id, birth, address, roles, status: 'joining', upNumber: 0 }
-  // No other node holds this state yet, so the founder alone counts as convergence.
+  // No other node holds this state yet, so it is converged once this node has seen it.
   const seenHere = (state: MeshState): MeshState => ({ ...state, seen: SeenSet.of(state.members, [id]) })
   const led = (state: MeshState): MeshState =>
     seenHere(leaderActions(state, id, settings, nowWallMs)?.state ?? state)
@@ -534,14 +543,14 @@ function withAges(state: MeshState, oldestIds: readonly string[]): MeshState {
   ).state
 }
 
-// What happens to a mesh without any living member.
+// Recovery of a mesh with no live members.
 //
-// If all members restart before one of their new lives was admitted, the state is still passed on, but no node may change
-// it. This is provable: every life in the state is down, exiting, or was followed by a later one. Then the first alive node
-// by address enters the mesh and admits the others. If two nodes enter at once, their states merge as usual. A life that is
-// merely silent proves nothing: it may be on the right side of a partition.
+// If all members restart before any of them is readmitted, the state is still gossiped but no node may change it. This
+// is provable when every member is down, exiting or superseded by a later generation. The live node with the lowest
+// address then adds itself and admits the others. If two nodes do so concurrently, their states merge as usual. Mere
+// unreachability proves nothing: the member may be on the surviving side of a partition.
 
-/** Is every member that is not down or exiting known to have started a later life? */
+/** True if every member is down, exiting or known to have restarted. */
 function isAbandoned(
   state: MeshState,
   self: MemberRecord,
@@ -556,7 +565,7 @@ function isAbandoned(
   return true
 }
 
-/** True for the first node by address among the alive non-members. */
+/** True if this node has the lowest address among the live non-members. */
 function isFirstToEnter(self: MemberRecord, candidates: ReadonlyMap<string, MemberRecord>): boolean {
   for (const candidate of candidates.values()) {
     if (compareAddresses(candidate.address, self.address) < 0) return false
@@ -568,20 +577,20 @@ interface FarewellHooks {
   readonly state: () => MeshState
   readonly letGo: () => void
   readonly isReachable: (id: string) => boolean
-  /** Sends the version held here to the node at `address`. */
+  /** Sends the local version to the node at `address`. */
   readonly sendStatus: (address: Address) => void
 }
 
-/** Delay before the leader acts, so that messages arriving together are handled at once. */
+/** Delay before the leader acts, to coalesce messages that arrive together. */
 const LOOK_MS = 10
 
 /**
- * Lets the leader act at once for members that are leaving.
+ * Speeds up graceful leaves by running leader actions between ticks.
  *
- * A leaving member has handed over its data and only waits for two steps of the leader. With one step per second its
- * process would end seconds too late. So while a member is leaving, the leader acts as soon as all members have seen the
- * latest version. All, not only those that a step requires: a leader that leaves together with others would otherwise be
- * gone before they know that they may go.
+ * A leaving member has handed off its data and is only waiting for two status transitions. At one transition per tick,
+ * its shutdown would be delayed by seconds, so the leader acts as soon as all members have seen the latest version.
+ * This is stricter than convergence: otherwise a leader leaving together with other members could exit before they
+ * learn that they may exit too.
  */
 class Farewells {
   readonly #ports: Timing
@@ -600,7 +609,7 @@ class Farewells {
     return seen.size === members.size || !this.#isAnyGoing()
   }
 
-  /** True if all members are leaving, and each one has seen that or is gone: no leader is left that could remove them. */
+  /** True if no leader remains to remove members: all are exiting or down, and each has seen that or is unreachable. */
   isNobodyLeft(): boolean {
     const { members, seen } = this.#hooks.state()
     // A single member is the leader and removes itself.
@@ -612,13 +621,13 @@ class Farewells {
     return true
   }
 
-  /** Tells the leader that this node is ready to be removed. */
+  /** Notifies the leader that this node is ready to be removed. */
   requestRemoval(leaderId: string | undefined): void {
     const leader = this.#hooks.state().members.get(leaderId ?? '')
     if (leader !== undefined) this.#hooks.sendStatus(leader.address)
   }
 
-  /** Tells removed members of their removal: other members forget them as soon as they learn of it. */
+  /** Notifies members that were just removed, because other members stop gossiping to them on learning of the removal. */
   onSteps(before: MeshState['members']): void {
     const { members } = this.#hooks.state()
     if (members === before) return
@@ -626,7 +635,7 @@ class Farewells {
       if (status === 'exiting' && !members.has(id)) this.#hooks.sendStatus(address)
   }
 
-  /** Something was received: the leader may be able to take the next step. */
+  /** Schedules a check for whether the leader can make the next transition. */
   look(): void {
     if (this.#isArmed || this.#isOver || !this.#isAnyGoing()) return
     this.#isArmed = true
@@ -653,8 +662,8 @@ interface Handover {
 }
 
 /**
- * Notices when the leader changes. The leader is computed from the state and never announced, so this object remembers the leader
- * of the last state.
+ * Detects leader changes. The leader is computed from the state and never announced, so this class remembers the
+ * previous one.
  */
 export class LeaderHandover {
   readonly #leaderOf: (state: MeshState) => string | undefined
@@ -680,8 +689,8 @@ export class LeaderHandover {
 }
 
 /**
- * Queues the events of a step until the step is done. A listener may give the next command from inside an event, so events always
- * leave in the order of the steps.
+ * Queues events until the state transition is complete. This keeps them in order even if a listener issues another
+ * command reentrantly.
  */
 class Outbox {
   readonly put: (event: AgreementEvent) => void

@@ -1,6 +1,6 @@
 /**
- * Candidates [Machine]: alive nodes that are no members yet. For each id only the latest life counts. A life that was
- * admitted, or that has a removal record, is no candidate any more.
+ * Tracks live nodes that are not yet members. Only the latest generation of each id is kept, and it is dropped once it
+ * is admitted or has a removal record.
  */
 import type { MemberRecord } from '../member.ts'
 import type { AgreementCounters } from './counters.ts'
@@ -33,7 +33,7 @@ export class Candidates {
     this.byId.set(record.id, record)
   }
 
-  /** The members and removal records in `touched` have changed. */
+  /** Drops the candidates in `touched` that have been admitted or removed. */
   settle(touched: Touched, state: MeshState): void {
     if (this.byId.size === 0) return
     for (const id of touched.members) this.#settleOne(id, state)

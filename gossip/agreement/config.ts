@@ -1,6 +1,6 @@
 /**
- * Agreement config [Data]: the figures of the agreement, with Pekko's reference values where they exist. One tick is one
- * second in all of them.
+ * Tuning parameters for membership agreement. Defaults follow Pekko's reference configuration where it has an
+ * equivalent, and assume one tick per second.
  */
 import { CROSS_DC_DEFAULTS } from '../datacenter.ts'
 import type { RuleBook } from './lifecycle.ts'
@@ -8,25 +8,28 @@ import type { MembersPool } from './roster.ts'
 
 export interface AgreementConfig {
   readonly book: RuleBook
-  /** Reachable members that each member watches. More make failure detection more reliable, and the table has more writers. */
+  /**
+   * Number of reachable members each member monitors. More means better failure detection but more reachability
+   * updates.
+   */
   readonly monitoredCount: number
   readonly crossDcMonitoredCount: number
-  /** The share of all gossip that goes to another data centre. */
+  /** Fraction of gossip sent to other data centers. */
   readonly crossDcProbability: number
   /** How often a peer that is not known to have seen this version is preferred. */
   readonly differentViewProbability: number
-  /** Interval and number of peers of a gossip round, while a version is new and not yet seen by all. */
+  /** Interval and fan-out of the fast gossip rounds that run until all members have seen a new version. */
   readonly spreadIntervalMs: number
   readonly spreadFanOut: number
-  /** Time without convergence after which joining members become weakly up; Infinity: never. */
+  /** Time without convergence after which joining members become weakly up. Infinity disables this. */
   readonly weaklyUpAfterMs: number
-  /** Minimum number of members before any is moved up: Pekko's min-nr-of-members. */
+  /** Minimum number of members before any is promoted to `up` (Pekko's min-nr-of-members). */
   readonly membersCountMin: number
-  /** Must be larger than any mesh: beyond it no node is admitted and no state is merged; both are counted. */
+  /** Must exceed any real mesh size. Admissions and merges beyond it are refused and counted. */
   readonly membersCountMax: number
-  /** Alive nodes that are no members yet; beyond this limit new ones are not remembered, but counted. */
+  /** Maximum number of live non-members tracked. Further ones are dropped and counted. */
   readonly candidatesCountMax: number
-  /** Only for many nodes in one process: they share equal member lists. */
+  /** Lets many nodes in one process share identical member lists. */
   readonly pool: MembersPool | undefined
 }
 

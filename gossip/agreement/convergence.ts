@@ -1,8 +1,8 @@
 /**
- * Convergence [Rule]: have all members that count seen this very version?
+ * Decides whether the state has converged, meaning that all required members have seen the current version.
  *
- * Only then may a leader act, because no member can contradict the version any more. An unreachable member prevents
- * convergence until it is down or exiting. Each data centre converges by itself.
+ * A leader may act only on a converged state, because no member can contradict it anymore. An unreachable member blocks
+ * convergence until it is down or exiting. Each data center converges independently.
  */
 import { memberDc } from '../datacenter.ts'
 import type { RuleBook } from './lifecycle.ts'
@@ -22,8 +22,8 @@ export function mayBeSilent(status: MemberStatus): boolean {
 }
 
 /**
- * Members of one data centre that are unreachable according to its own members. A downed observer is ignored: it may be the
- * one that is cut off.
+ * Members of a data center that its own members report as unreachable. Downed observers are ignored, because they may
+ * be the ones that are cut off.
  */
 export function silentInDc(state: MeshState, dc: string): ReadonlyMap<string, ReachabilityStatus> {
   if (state.reachability.length === 0) return NOBODY
@@ -37,7 +37,7 @@ export function silentInDc(state: MeshState, dc: string): ReadonlyMap<string, Re
 
 const NOBODY: ReadonlyMap<string, ReachabilityStatus> = new Map()
 
-/** Pekko's rule. A data centre without members is converged. */
+/** Pekko's rule. An empty data center is converged. */
 export function isConvergedIn(
   state: MeshState,
   dc: string,

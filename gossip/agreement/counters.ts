@@ -1,11 +1,11 @@
 /**
- * Agreement counters [Data]: plain numbers that only go up, for metrics. Refused input is visible here and nowhere else.
+ * Monotonic counters for membership agreement metrics. They are the only record of refused input.
  */
 
 export interface AgreementCounters {
   /** Sent envelopes that contained a complete state. */
   fullStatesSent: number
-  /** Envelopes based on a version that this node does not hold: the next status starts the exchange again. */
+  /** Envelopes whose base version is unknown here. The next status message restarts the exchange. */
   envelopesUnbased: number
   /** Malformed messages. */
   messagesRefused: number
@@ -13,11 +13,11 @@ export interface AgreementCounters {
   changesMade: number
   /** Versions merged from peers. */
   changesMerged: number
-  /** States or newcomers beyond a limit. */
+  /** States or joining nodes refused because of a size limit. */
   refusedFull: number
-  /** Candidates beyond the limit. */
+  /** Candidates dropped because of `candidatesCountMax`. */
   candidatesDropped: number
-  /** Alive nodes whose life has a removal record: they have to come back with a new one. */
+  /** Live nodes whose generation has a removal record. They must rejoin with a new generation. */
   candidatesRemoved: number
   removalsExpired: number
 }

@@ -1,8 +1,8 @@
 /**
- * Agreement events [Data + rule]: what the agreement reports to its embedder.
+ * Defines the membership agreement events and derives them by diffing two states.
  *
- * Events are the difference between two states. So no change can be forgotten, and a node that was away gets everything it
- * missed at once. The end of this node's own life has its own events, because the embedder has to act on them.
+ * Diffing ensures that no change is missed, and a node that was disconnected catches up in one step. Downing and
+ * removal of the local node have dedicated events, because the application must act on them.
  */
 import { statusRank } from './lifecycle.ts'
 import type { MemberStatus, MeshState, StateMember } from './mesh-state.ts'
@@ -23,11 +23,11 @@ export interface MemberEvent {
 export interface MemberRemovedEvent {
   readonly type: 'member_removed'
   readonly member: StateMember
-  /** Its last status: `down` after a failure, `exiting` after an orderly leave. */
+  /** Its last status: `down` after a failure, `exiting` after a graceful leave. */
   readonly previous: MemberStatus
 }
 
-/** An operator has said that this node will not return. */
+/** An operator has declared that the node will not return. */
 export interface ForgottenEvent {
   readonly type: 'member_forgotten'
   readonly id: string
@@ -53,7 +53,7 @@ export interface ConvergenceEvent {
   readonly isConverged: boolean
 }
 
-/** This life is over for the mesh: only a new life may come back. Each type is emitted at most once. */
+/** The local node was downed or removed and can rejoin only as a new generation. Each type is emitted at most once. */
 export interface SelfEndedEvent {
   readonly type: 'self_downed' | 'self_removed'
 }
@@ -78,7 +78,7 @@ const EVENT_OF_STATUS: Readonly<Record<Exclude<MemberStatus, 'removed'>, MemberE
 }
 
 /**
- * Events of these members between two states. A new member first gets `member_joined`, then the event of its current
+ * Emits the events for `ids` between two states. A new member gets `member_joined`, then the event for its current
  * status.
  */
 export function memberEvents(
@@ -101,7 +101,7 @@ export function memberEvents(
   }
 }
 
-/** Members that became reachable or unreachable between two findings. */
+/** Emits an event for each member that entered or left the unreachable set. */
 export function reachabilityEvents(
   before: ReadonlyMap<string, unknown>,
   after: ReadonlyMap<string, unknown>,
@@ -110,7 +110,7 @@ export function reachabilityEvents(
 ): void {
   const report = (type: 'member_unreachable' | 'member_reachable', id: string): void => {
     const member = state.members.get(id)
-    // An exiting member is silent once it has gone: only its removal is reported.
+    // An exiting member is expected to become unreachable, so only its removal is reported.
     if (member !== undefined && member.status !== 'exiting') emit({ type, member })
   }
   for (const id of after.keys()) if (!before.has(id)) report('member_unreachable', id)

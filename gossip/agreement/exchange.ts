@@ -1,19 +1,19 @@
 /**
- * Exchange [Machine]: how two nodes come to hold the same state.
+ * Implements the protocol that synchronizes the membership state between two nodes.
  *
- *   status  --->   same digests: no reply                      (the normal case)
- *           --->   neither node has a state: the same status back, so that both know
+ *   status  --->   same digests: no reply (the common case)
+ *           --->   neither node has a state: echo the status, so that both know
  *           --->   same version, different seen sets: seen <-> seen
- *           --->   a version held here before: envelope with the changes since
- *           --->   unknown version: status back, which the other node may know;
+ *           --->   version found in the local history: envelope with the changes since
+ *           --->   unknown version: reply with our status, which the peer may recognize;
  *                  if not: clock, then envelope, merge request or both
  *
- * Mostly the version of one node is part of the other's history, so a digest of eight bytes finds what is missing. Clocks
- * are sent only if both nodes changed something. Every message may be lost: the next status finds the same difference
+ * One node's version is usually in the other's history, so an eight-byte digest identifies the delta. Vector clocks are
+ * sent only if both nodes made changes. Any message may be lost, because the next status detects the same difference
  * again.
  *
- * Replies use the transport of the request. A stream proves the sender's address and a datagram does not, so a state is
- * requested by stream. A node reachable by streams only is answered by stream.
+ * Replies use the transport of the request, so a node reachable only by stream gets its replies by stream. The full
+ * state is requested by stream, because a stream verifies the sender's address and a datagram does not.
  */
 import { answer, type Message, type Messenger, type Sender, type Way } from '../messages.ts'
 import type { AgreementCounters } from './counters.ts'
@@ -42,7 +42,7 @@ import { type ClockRelation, EMPTY_CLOCK, lifeOfKey, relation } from './vector-c
 const ROW_OF_KIND = new Map(AGREEMENT_ROWS.map((row) => [row.kind, row]))
 
 export interface ExchangeHooks {
-  /** Other members are known to have seen the version held here. */
+  /** Called after a peer's seen set for the current version has been merged. */
   onNewlySeen?(): void
   /** Neither this peer nor this node has a state. */
   onNothingHeld?(peerId: string): void
@@ -199,8 +199,8 @@ export class Exchange {
   }
 
   /**
-   * The members in a peer's clock whose life is over, which the peer does not know. A comparison of clocks does not always show
-   * that: the node that removed them may have been removed too, and its entry has then left the clock.
+   * Returns the ids in a peer's clock whose generation has ended without the peer knowing. Comparing clocks does not
+   * always reveal this: the node that removed them may have been removed too, which prunes its clock entry.
    */
   #endedIn(clock: VectorClock): string[] {
     const { state } = this.#history
@@ -218,7 +218,7 @@ export class Exchange {
     answer(this.#messenger, to, envelope)
   }
 
-  /** Sends a complete state that this life does not hold. */
+  /** Sends the full state of this node's previous generation. */
   sendFormer(to: string, state: MeshState): void {
     this.#messenger.sendReliably(
       to,
@@ -226,7 +226,7 @@ export class Exchange {
     )
   }
 
-  /** A complete state goes by stream: it does not fit into a datagram, and no part of it may be lost. */
+  /** A full state is sent by stream: it does not fit in a datagram, and no part of it may be lost. */
   #sendWhole(to: string): void {
     let envelope = this.#envelopesNow().get(EMPTY_DIGEST)
     if (envelope === undefined) {
@@ -254,7 +254,7 @@ function isWellFormed(message: Message): boolean {
   return row.fields.every((check, at) => check(message[at + 1]))
 }
 
-/** The touched parts, every member named in the touched rows, and the clock entries above the known ones. */
+/** Builds a partial state from the changed entries, all members referenced by changed rows, and the newer clock entries. */
 function partOf(state: MeshState, { touched, known }: Lack): Omit<MeshState, 'seen'> {
   const ids = new Set(touched.members)
   const reachability: Records[number][] = []
@@ -290,8 +290,8 @@ const DECISIONS: Readonly<Record<ClockRelation, GossipDecision>> = {
 }
 
 /**
- * What to do about a peer that holds another version. The newer node sends, the older node asks, and if both changed something,
- * both do both. This is atomr's gossip_decide, except that `merge-both` really goes both ways.
+ * Decides how to reconcile with a peer's version: push if ours is newer, pull if it is older, and do both if they are
+ * concurrent. This is atomr's gossip_decide, except that `merge-both` really goes both ways.
  */
 export function gossipDecide(local: VectorClock, remote: VectorClock): GossipDecision {
   return DECISIONS[relation(local, remote)]
@@ -307,17 +307,17 @@ interface Step {
   readonly touched: Touched
 }
 
-/** The parts that a peer lacks, and the clock of the version it is known to have. */
+/** The entries a peer is missing, and the clock of the version it is known to have. */
 interface Lack {
   readonly touched: Touched
   readonly known: VectorClock
 }
 
 /**
- * The state this node holds, and the parts that its latest steps touched.
+ * The current state, plus a log of the entries changed by recent transitions.
  *
- * A state only grows. A peer that holds an earlier version of this node therefore lacks exactly the parts touched since,
- * and only newcomers need the complete state.
+ * The state grows monotonically, so a peer holding one of our earlier versions is missing exactly the entries changed
+ * since. Only new nodes need the full state.
  */
 export class History {
   state: MeshState
@@ -367,13 +367,13 @@ export class History {
     return digest === EMPTY_DIGEST || digest === this.digest || this.#stepOf(digest) >= 0
   }
 
-  /** What a peer lacks that holds this earlier version of this node; undefined if this node never held that version. */
+  /** Returns the changes since the version with this digest, or undefined if it is not in the history. */
   lackSince(digest: number): Lack | undefined {
     const at = this.#stepOf(digest)
     return at < 0 ? undefined : { touched: this.#touchedFrom(at), known: this.#steps[at]!.version }
   }
 
-  /** What a peer lacks whose clock covers some earlier version of this node. */
+  /** Returns the changes since the latest version in the history that `clock` covers. */
   lackBehind(clock: VectorClock): Lack | undefined {
     for (let at = this.#steps.length - 1; at >= 0; at--) {
       const related = relation(this.#steps[at]!.version, clock)

@@ -1,10 +1,10 @@
 /**
- * Leader actions [Rule]: what the leader does for the members of its data centre.
+ * Computes the status transitions that the leader applies to the members of its data center.
  *
- * Each member moves one step at a time, and only on a version that all members have seen. Joining members are moved up and
- * numbered by age, leaving members are moved out and get a removal record, and equal numbers are made distinct. Admitting a node
- * needs no convergence, because a new name contradicts nothing. A node that comes back waits until its former life, or the
- * former member at its address, is removed.
+ * Each member advances one status at a time, and only on a converged state. Joining members are promoted and given an
+ * up number, leaving members are moved to `exiting` and then replaced by a removal record, and duplicate up numbers are
+ * reassigned. Admitting a node needs no convergence, because a new id cannot conflict with anything. A returning node
+ * waits until its previous generation, or the previous member at its address, has been removed.
  */
 import { memberDc } from '../datacenter.ts'
 import type { MemberRecord } from '../member.ts'
@@ -19,17 +19,20 @@ import { membersByDc, membersOfDc } from './roster.ts'
 export interface LeaderSettings {
   readonly dc: string
   readonly book: RuleBook
-  /** Minimum number of members before any is moved up. */
+  /** Minimum number of members before any is promoted to `up`. */
   readonly membersCountMin: number
 }
 
-/** Do all holders of this state agree that `selfId` is the leader, and may it act (convergence)? */
+/** True if the state has converged and every node holding it computes `selfId` as the leader. */
 export function isActingLeader(state: MeshState, selfId: string, settings: LeaderSettings): boolean {
   const { book, dc } = settings
   return leaderBy(book, state, dc) === selfId && isConvergedBy(book, state, dc)
 }
 
-/** The steps due on a converged state; undefined if there are none, or if this node is not the leader. */
+/**
+ * Applies the pending transitions to a converged state. Returns undefined if there are none or this node is not the
+ * leader.
+ */
 export function leaderActions(
   state: MeshState,
   selfId: string,
@@ -53,7 +56,7 @@ export function leaderActions(
   return removeMembers(state, [...put.values()], drop, nowWallMs)
 }
 
-/** Down members of data centres without a leader: the first leader of all data centres removes them too. */
+/** Returns the down members of leaderless data centers, which the global leader removes. */
 function orphans(state: MeshState, selfId: string): string[] {
   const dcs = membersByDc(state.members)
   if (dcs.size === 1 || leaderOfAll(state) !== selfId) return []
@@ -65,7 +68,7 @@ function orphans(state: MeshState, selfId: string): string[] {
   return found
 }
 
-/** A reachable exiting member must first have seen that it may go. */
+/** A reachable exiting member is removed only after it has seen its `exiting` status. */
 function isReadyToGo(
   state: MeshState,
   member: StateMember,
@@ -83,7 +86,7 @@ function number(
 ): void {
   let highest = 0
   for (const member of state.members.values()) highest = Math.max(highest, member.upNumber)
-  // A member removed in this step gets no number: putting it back beside its removal record would make states diverge.
+  // Skip members removed in this step: re-adding one alongside its removal record would make states diverge.
   const isAged = (member: StateMember) => member.upNumber > 0 && !drop.includes(member.id)
   const aged = membersOfDc(state.members, settings.dc).filter(isAged)
   aged.sort(compareAges)
@@ -116,7 +119,7 @@ function removeMembers(
   }
 }
 
-/** Removes the member, or takes the address from its removal record. Undefined: the state has no such node. */
+/** Removes the member, or clears the address in its removal record. Returns undefined if the node is unknown. */
 export function forgetNode(state: MeshState, id: string, removedWallMs: number): Merged | undefined {
   const birth = (state.members.get(id) ?? state.removals.get(id))?.birth
   if (birth === undefined) return undefined
@@ -138,8 +141,8 @@ export function weaklyUpActions(state: MeshState, selfId: string, dc: string): M
 }
 
 /**
- * Does this node admit the nodes of data centre `dc`, and down their former lives? Each node uses its own knowledge of
- * ended lives: if two nodes admit the same node, both make the same change.
+ * True if this node is responsible for admitting nodes to `dc` and downing their previous generations. Using local
+ * knowledge of restarts is safe: two nodes that admit the same node make the same change.
  */
 function mayAdmit(state: MeshState, selfId: string, dc: string, isOver: (id: string) => boolean): boolean {
   const silent = silentInDc(state, dc)
@@ -148,7 +151,7 @@ function mayAdmit(state: MeshState, selfId: string, dc: string, isOver: (id: str
   return (leader ?? leaderOfAll(state, isOver)) === selfId
 }
 
-/** Admits alive nodes that are no members: a new node becomes joining, the member it replaces becomes down. */
+/** Admits live non-members as `joining`. If a candidate replaces an existing member, that member is downed first. */
 export function admit(
   state: MeshState,
   selfId: string,

@@ -1,8 +1,8 @@
 /**
- * Leader [Rule]: the leader is computed, not elected.
+ * Computes the leader from the membership state. There is no election.
  *
- * All holders of the same state compute the same leader: the first reachable member by address. So no vote is needed. A
- * leader acts only on versions that all members have seen, so two leaders can never act on one version.
+ * All nodes with the same state pick the same leader: the reachable member with the lowest address. A leader acts only
+ * on versions that all members have seen, so two leaders never act on the same version.
  */
 import { silentInDc } from './convergence.ts'
 import type { RuleBook } from './lifecycle.ts'
@@ -10,7 +10,7 @@ import type { MemberStatus, MeshState, ReachabilityStatus, StateMember } from '.
 import { silentSubjects } from './reachability.ts'
 import { membersByAddress, membersByDc, membersOfDc } from './roster.ts'
 
-/** Statuses that lead before all others. */
+/** Members with these statuses are preferred as leader. */
 function isLeading(status: MemberStatus): boolean {
   return status === 'up' || status === 'leaving'
 }
@@ -19,8 +19,8 @@ function isLeading(status: MemberStatus): boolean {
 const LAST_RESORT: readonly MemberStatus[] = ['weakly-up', 'joining', 'exiting']
 
 /**
- * The leader of one data centre. With `selfId` this node counts as reachable, whatever others say: that gives the leader
- * that this node follows. Without it, the leader on which all agree.
+ * Returns the leader of a data center. With `selfId`, this node counts as reachable regardless of what others report,
+ * which gives its local view of the leader. Without it, the result is the same on all nodes.
  */
 export function leaderOfDc(
   state: MeshState,
@@ -32,8 +32,9 @@ export function leaderOfDc(
 }
 
 /**
- * The leader that also serves data centres without a leader: the leader of the first data centre by address. Only observers
- * that are reachable themselves count. `isOver` adds lives that this node knows to be over.
+ * Returns the global leader, which also acts for leaderless data centers: the leader of the first data center by
+ * address. Only observers that are themselves reachable count. `hasRestarted` excludes members locally known to have
+ * restarted.
  */
 export function leaderOfAll(state: MeshState, isOver = (_id: string) => false): string | undefined {
   const isDown = (id: string) => state.members.get(id)?.status === 'down' || isOver(id)
@@ -50,7 +51,7 @@ export function leaderOfAll(state: MeshState, isOver = (_id: string) => false): 
   return firstToLead(membersByAddress(state.members), isReachable)
 }
 
-/** `members` are in the order of their addresses. */
+/** `members` must be sorted by address. */
 export function firstToLead(
   members: readonly StateMember[],
   isReachable: (id: string) => boolean,
@@ -81,7 +82,7 @@ export function electLeaderAtomr(
   return leader?.id
 }
 
-/** atomr's order names no leader in a mesh without up members: then Pekko's order decides. */
+/** Falls back to Pekko's order when atomr's yields no leader, as in a mesh with no up members. */
 export function leaderBy(book: RuleBook, state: MeshState, dc: string, selfId?: string): string | undefined {
   const silent = silentInDc(state, dc)
   const elected =

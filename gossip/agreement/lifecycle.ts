@@ -1,19 +1,19 @@
 /**
- * Lifecycle [Table + rule]: the statuses of a member and their allowed transitions.
+ * Defines the member statuses and their allowed transitions.
  *
  *   joining --> weakly-up --> up --> leaving --> exiting --> (removed)
  *      |            |          |        |           |            ^
  *      +------------+----------+--------+-----------+--> down ---+
  *
- * A life only moves to the right, or down. So of two statuses of one life the higher rank is newer, and merging takes the
- * higher rank. leader-actions.ts decides when a member moves.
+ * Within a generation the status only advances, so the higher rank is always newer and wins a merge. leader-actions.ts
+ * decides when transitions happen.
  */
 import type { MemberStatus, MeshState, StateMember } from './mesh-state.ts'
 
-/** The agreement uses `pekko`; `atomr` behaves exactly as the functions of the atomr specification. */
+/** The default is `pekko`. `atomr` follows the atomr specification exactly. */
 export type RuleBook = 'pekko' | 'atomr'
 
-/** In the order of a life; the index is the rank and the number on the wire. */
+/** In lifecycle order. The index is both the rank and the wire encoding. */
 export const STATUSES: readonly MemberStatus[] = [
   'joining',
   'weakly-up',
@@ -57,7 +57,7 @@ export function statusAfterDown(status: MemberStatus, book: RuleBook = 'pekko'):
   return isHeard ? 'down' : undefined
 }
 
-/** These members with status down; members that this does not change are left out. */
+/** Returns copies of the given members with status `down`, omitting those that would not change. */
 export function givenUp(members: MeshState['members'], ids: Iterable<string>, book: RuleBook): StateMember[] {
   const down: StateMember[] = []
   for (const id of new Set(ids)) {
@@ -71,7 +71,7 @@ export function givenUp(members: MeshState['members'], ids: Iterable<string>, bo
 /** Input for the leader's decision. */
 export interface Progress {
   readonly isConverged: boolean
-  /** Convergence has been missing for too long: joining members may be used nevertheless. */
+  /** The state has not converged for too long, so joining members may become weakly up. */
   readonly isWeaklyUpDue: boolean
 }
 

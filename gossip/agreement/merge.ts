@@ -1,10 +1,10 @@
 /**
- * Merge [Rule]: merges two states into one.
+ * Merges two membership states.
  *
- * Everything in a state only grows: statuses, births, rows, removal records. The merge is the least state above both, so it is
- * commutative, associative and idempotent. A part of a state can be merged like a complete one, as long as it contains the
- * members it refers to, and a stale peer cannot undo anything. The seen set belongs to one exact version: only members that
- * saw the result are kept.
+ * Statuses, generations, reachability rows and removal records all grow monotonically. The merge is their least upper
+ * bound, so it is commutative, associative and idempotent, and a stale peer cannot undo anything. A partial state
+ * merges like a full one, provided it contains the members it references. The seen set applies to one exact version, so
+ * only members that have seen the merged result stay in it.
  */
 
 import type { Life } from '../member.ts'
@@ -41,8 +41,8 @@ export const EMPTY_STATE: MeshState = {
 }
 
 /**
- * The ids that a change touched: members (removed ones included), lives with a new removal record, and observers whose row
- * changed.
+ * The ids affected by a change: members (including removed ones), nodes with a new removal record, and observers whose
+ * row changed.
  */
 export interface Touched {
   readonly members: string[]
@@ -55,7 +55,7 @@ export interface Merged {
   readonly touched: Touched
 }
 
-/** The least state above both, with a merged seen set; symmetric. */
+/** Returns the least upper bound of both states, with a merged seen set. Commutative. */
 export function merge(a: MeshState, b: MeshState): MeshState {
   const { state } = mergeContent(a, b)
   const digest = stateDigest(state)
@@ -84,18 +84,18 @@ function mergeSettings(a: MeshState['settings'], b: MeshState['settings']): Mesh
   return newer.length === 0 ? a : new Map([...a, ...newer])
 }
 
-/** Keeps only the clock entries of current members: changes of an ended life are missing on no node any more. */
+/** Keeps only the clock entries of current members. All nodes already have the changes made by ended generations. */
 function clockOf(version: VectorClock, members: Members): VectorClock {
   return prune(version, (life) => members.get(life.id)?.birth !== life.birth)
 }
 
-/** Is this life known to be over, that is removed or followed by a later one? */
+/** True if this generation has been removed or superseded by a later one. */
 export function isLifeOver(state: MeshState, life: Life): boolean {
   if (isRemoved(life, state.removals)) return true
   return (state.members.get(life.id)?.birth ?? -1) > life.birth
 }
 
-/** The latest life of this id in the state, ended or not; a new life must have a later birth. */
+/** The highest `birth` recorded for `id`, as a member or a removal. A new generation must exceed it. */
 export function latestBirthOf(state: MeshState, id: string): number {
   return Math.max(state.removals.get(id)?.birth ?? 0, state.members.get(id)?.birth ?? 0)
 }
@@ -137,7 +137,7 @@ export function removalTimeMs(clock: RemovalClock): number {
   return clock.sharedTimeMs?.() ?? clock.wallMs()
 }
 
-/** The time by which removal records expire. While the shared time is not known, it is before every record. */
+/** The current time for expiring removal records. 0 while the shared time is unknown, so that nothing expires. */
 export function removalExpiryTimeMs(clock: RemovalClock): number {
   return clock.sharedTimeMs === undefined ? clock.wallMs() : (clock.sharedTimeMs() ?? 0)
 }
@@ -176,7 +176,7 @@ function mergeMembers(
   }
   for (const id of drop) touched.push(id)
   for (const member of put) touched.push(member.id)
-  // A newcomer uses the received list as it is.
+  // A node with an empty state reuses the received list.
   if (a.members.size === 0 && put.length === b.members.size) return b.members
   return changeMembers(a.members, put, drop, pool)
 }
@@ -186,8 +186,8 @@ export function isRemoved(life: Life, removals: Removals): boolean {
 }
 
 /**
- * The later birth wins completely. Within one life each field takes the higher value: the status by rank, and the up
- * number, so that a leader can make equal numbers distinct and no stale message undoes it.
+ * The later generation wins outright. Within a generation, the status rank and the up number each take the maximum, so
+ * a stale message cannot undo the leader's reassignment of a duplicate up number.
  */
 export function mergeMember(a: StateMember, b: StateMember): StateMember {
   if (a.birth !== b.birth) return a.birth > b.birth ? a : b
@@ -200,12 +200,15 @@ export function mergeMember(a: StateMember, b: StateMember): StateMember {
   return { id: a.id, birth: a.birth, address, roles, status, upNumber }
 }
 
-/** Address and roles do not change within a life; if two records differ nevertheless, all nodes choose the same one. */
+/**
+ * Address and roles are fixed within a generation. If two records differ anyway, this key breaks the tie
+ * deterministically.
+ */
 function placeText(member: StateMember): string {
   return member.roles.length === 0 ? member.address : member.address + ' ' + member.roles.join(' ')
 }
 
-/** Writes one table and updates its digest on the way, so that the cost depends on the size of the change only. */
+/** Builds a reachability table and updates its digest incrementally, so only changed rows are hashed. */
 class TableWriter {
   readonly records: Records[number][] = []
   readonly touched: string[]
@@ -251,7 +254,7 @@ function mergeRecords(a: MeshState, b: MeshState, members: Members, touched: str
   return writer.records
 }
 
-/** A row holds what one life observed of other lives. Records about lives that the result no longer contains are dropped. */
+/** Drops records whose observer or subject generation is not in the merged member list. */
 function currentRow(row: Records, from: Members, members: Members): Records {
   if (row.length === 0 || from === members) return row
   const isCurrent = (id: string) => {
@@ -262,7 +265,7 @@ function currentRow(row: Records, from: Members, members: Members): Records {
   return keepSubjects(row, isCurrent)
 }
 
-/** The state with a changed member list; rows and clock entries of removed lives are dropped. */
+/** Returns the state with an updated member list, dropping the rows and clock entries of removed generations. */
 export function withMembers(state: MeshState, put: readonly StateMember[], drop: readonly string[]): Merged {
   const touched: Touched = { members: [...drop, ...put.map((one) => one.id)], removals: [], observers: [] }
   const members = changeMembers(state.members, put, drop)

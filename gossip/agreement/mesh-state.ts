@@ -1,9 +1,9 @@
 /**
- * Mesh state [Data]: the agreed state: the members, their status, and which member cannot reach which.
+ * Types for the agreed membership state: the members, their statuses and the reachability table.
  *
- * The state is an immutable value with a vector clock. Every change makes a new value by pure rules, so nodes that merged
- * the same values hold the same value. Liveness is not part of it, because it is each node's own belief. The observers'
- * findings are part of it, because all nodes must take the same split-brain decision.
+ * The state is an immutable value versioned by a vector clock. Changes are pure functions, so nodes that have merged
+ * the same values hold the same state. SWIM liveness is excluded because it is local to each node. Reachability
+ * observations are included because all nodes must reach the same split-brain decision.
  */
 import type { Address } from '../ports.ts'
 
@@ -26,24 +26,24 @@ export interface ReachabilityRecord {
   readonly observerId: string
   readonly subjectId: string
   readonly status: ReachabilityStatus
-  /** Raised by the observer with each change: of one observer's records the newest set wins. */
+  /** Incremented by the observer on each change. The observer's newest set of records wins a merge. */
   readonly version: number
 }
 
 /** A missing entry is zero. */
 export type VectorClock = ReadonlyMap<string, number>
 
-/** The record of a removed member. It keeps older gossip from bringing that life back. */
+/** Tombstone for a removed member. Prevents stale gossip from resurrecting that generation. */
 export interface Removal {
   readonly birth: number
   readonly removedWallMs: number
-  /** Empty: an operator has said that the node will not return. */
+  /** Empty if an operator has declared that the node will not return. */
   readonly address: Address | ''
-  /** It left in good order. */
+  /** True if the member left gracefully. */
   readonly hasLeft: boolean
 }
 
-/** A value that belongs to the whole mesh. The higher version wins, then the higher value. */
+/** A mesh-wide setting. The higher version wins, then the higher value. */
 export interface Setting {
   readonly value: string
   readonly version: number

@@ -1,8 +1,8 @@
 /**
- * Agreement messages [Table]: the messages by which nodes exchange the agreed state.
+ * Defines the messages used to exchange the membership state.
  *
- * A status consists of two digests and is sent all the time; all other messages are replies to it, sent only if the digests
- * differ. Here only the length of lists is checked. Their contents are checked once, when they are decoded.
+ * A status message carries two digests and is sent periodically. All other messages follow from it, and only if the
+ * digests differ. Only list lengths are validated here. List contents are validated during decoding.
  */
 import {
   type FieldCheck,
@@ -22,12 +22,12 @@ export const MERGE = 22
 export const ENVELOPE = 23
 export const SEEN = 24
 
-/** Limit for the members, the removal records and the observers of an envelope, each. */
+/** Applies separately to the members, removal records and observers in an envelope. */
 export const ENVELOPE_COUNT_MAX = 16_384
 
 export const SETTINGS_COUNT_MAX = 32
 
-/** `id, birth, counter` for each life. */
+/** Flattened `id, birth, counter` triples, one per member generation. */
 export type WireClock = readonly (string | number)[]
 export type WireMember = readonly [
   id: string,
@@ -48,7 +48,7 @@ export type WireSetting = readonly [name: string, version: number, value: string
 /** The unreachable subjects: `id, isTerminated` for each. */
 export type WireRow = readonly [observerId: string, version: number, subjects: readonly (string | boolean)[]]
 
-/** "This is the state I hold, and these members have seen it." */
+/** Advertises the digests of the sender's state and seen set. */
 export type StatusMessage = readonly [
   kind: typeof STATUS,
   digest: number,
@@ -56,13 +56,13 @@ export type StatusMessage = readonly [
   isReply: boolean,
 ]
 
-/** "We do not know each other's version: this is my clock." */
+/** Carries the sender's vector clock when neither node recognizes the other's digest. */
 export type ClockMessage = readonly [kind: typeof CLOCK, digest: number, clock: WireClock]
 
-/** "Send me what this clock lacks." */
+/** Requests the changes that `clock` does not cover. */
 export type MergeMessage = readonly [kind: typeof MERGE, digest: number, clock: WireClock]
 
-/** "Merged into `base`, which you hold, this gives `digest`." */
+/** Carries the changes that turn the state with digest `base` into the state with `digest`. */
 export type EnvelopeMessage = readonly [
   kind: typeof ENVELOPE,
   base: number,
@@ -75,7 +75,7 @@ export type EnvelopeMessage = readonly [
   settings: readonly WireSetting[],
 ]
 
-/** "These members have seen the version that we both hold." */
+/** Carries the seen set for a version that both nodes hold. */
 export type SeenMessage = readonly [kind: typeof SEEN, digest: number, seen: Uint8Array, isReply: boolean]
 
 export type AgreementMessage = StatusMessage | ClockMessage | MergeMessage | EnvelopeMessage | SeenMessage

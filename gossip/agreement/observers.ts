@@ -1,9 +1,9 @@
 /**
- * Observers [Rule]: which members this node observes in the reachability table, and what it writes about them.
+ * Selects the members this node observes and computes its row of the reachability table.
  *
- * Every node has a belief about every member, but only a few observers write it down: otherwise the table would grow with
- * the square of the mesh. Within a data centre these are the watchers on the ring, between data centres the oldest members
- * of each side. An observer also corrects its old records when the ring no longer assigns the subject to it.
+ * Every node tracks the liveness of every member, but only a few observers per member record it, or the table would
+ * grow quadratically. Within a data center the observers are ring neighbors. Between data centers they are the oldest
+ * members of each. An observer keeps updating its existing records even after the ring stops assigning it the subject.
  */
 import { memberDc } from '../datacenter.ts'
 import { watchedBy } from '../heartbeats/watch-ring.ts'
@@ -12,9 +12,9 @@ import { makeRow, type Records, rowOf, rowVersion } from './reachability.ts'
 import { agedOfDc, membersByDc, ringOf } from './roster.ts'
 
 export interface ObserverSettings {
-  /** Reachable members that each member watches in its own data centre. */
+  /** Number of reachable members each member monitors in its own data center. */
   readonly monitoredCount: number
-  /** How many of the oldest members of each data centre watch, and are watched by, other data centres. */
+  /** How many of the oldest members of each data center monitor, and are monitored by, other data centers. */
   readonly crossDcMonitoredCount: number
 }
 

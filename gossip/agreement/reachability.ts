@@ -1,10 +1,10 @@
 /**
- * Reachability [Rule]: functions on the table of which observer cannot reach which member.
+ * Operations on the reachability table, which records the members each observer cannot reach.
  *
- * An observer owns its row and raises the row's version with each change, so of two rows of one observer the newer wins
- * completely. Only members that are not reachable are stored. An empty row is stored as one record of the observer about
- * itself, so that an older row cannot return. Rows are sorted by observer and records by subject: equal tables are equal
- * arrays.
+ * Each observer owns one row and increments its version on every change, so the newer row replaces the older one
+ * entirely. Reachable members are not stored. An empty row is stored as a single self-referencing record, which keeps
+ * the version so that an older row cannot come back. Rows are sorted by observer and records by subject, so equal
+ * tables are equal arrays.
  */
 import type { ReachabilityRecord, ReachabilityStatus } from './mesh-state.ts'
 
@@ -19,7 +19,7 @@ function worseStatus(a: ReachabilityStatus, b: ReachabilityStatus): Reachability
   return WEIGHTS[a] >= WEIGHTS[b] ? a : b
 }
 
-/** The start of the observer's row, or the place where it would be inserted. */
+/** The start index of the observer's row, or its insertion point. */
 function rowStart(records: Records, observerId: string): number {
   let low = 0
   let high = records.length
@@ -53,8 +53,8 @@ export function rowVersion(records: Records, observerId: string): number {
 }
 
 /**
- * Makes a row in its normal form: reachable subjects left out, the others sorted, and a bare version record if none is
- * left.
+ * Builds a row in canonical form: sorted, without reachable subjects, and with a version-only record if otherwise
+ * empty.
  */
 export function makeRow(
   observerId: string,
@@ -96,7 +96,7 @@ export function observe(
   return withRow(records, observerId, makeRow(observerId, rowVersion(records, observerId) + 1, statuses))
 }
 
-/** Terminated if one observer says so, else unreachable if one observer says so. */
+/** The worst status that any observer reports for the subject. */
 export function subjectStatus(records: Records, subjectId: string): ReachabilityStatus {
   let worst: ReachabilityStatus = 'reachable'
   for (const one of records) if (one.subjectId === subjectId) worst = worseStatus(worst, one.status)
@@ -132,7 +132,7 @@ export function isAllReachable(records: Records): boolean {
   return records.every((one) => one.status === 'reachable')
 }
 
-/** The row with the kept subjects only; the same row if all are kept. */
+/** Filters a row by subject. Returns the same row if nothing is dropped. */
 export function keepSubjects(row: Records, isKept: (subjectId: string) => boolean): Records {
   if (row.every((one) => isKept(one.subjectId))) return row
   const first = row[0]!
@@ -140,7 +140,7 @@ export function keepSubjects(row: Records, isKept: (subjectId: string) => boolea
   return makeRow(first.observerId, first.version, kept)
 }
 
-/** The newer of two rows of one observer. If one version has two contents, both are merged. */
+/** Returns the newer of an observer's two rows. Differing rows with the same version are merged. */
 export function newerRow(a: Records, b: Records): Records {
   const difference = a[0]!.version - b[0]!.version
   if (difference !== 0) return difference > 0 ? a : b

@@ -1,9 +1,9 @@
 /**
- * Roster [Rule]: views derived from a member list: sort orders, data centres, watch rings.
+ * Cached views of a member list: sort orders, grouping by data center and monitoring rings.
  *
- * Member lists are immutable and change rarely. So each view is computed on first use and cached as long as its list lives,
- * and a list made by a small change takes over the views that are still valid. Nodes in one process may share equal lists,
- * which makes simulations of thousands of nodes possible.
+ * Member lists are immutable and rarely change, so each view is computed lazily and cached for the lifetime of its
+ * list. A derived list inherits the views that are still valid. Nodes in one process can share identical lists, which
+ * makes simulations of thousands of nodes feasible.
  */
 import { memberDc } from '../datacenter.ts'
 import { ringOrder } from '../heartbeats/watch-ring.ts'
@@ -32,7 +32,7 @@ function factsOf(members: Members): Facts {
   return facts
 }
 
-/** Sorted as text: the index of an id is its bit in a seen set. */
+/** Sorted lexicographically. An id's index is its bit position in a seen set. */
 export function sortedIds(members: Members): readonly string[] {
   const facts = factsOf(members)
   facts.ids ??= [...members.keys()].sort()
@@ -66,7 +66,7 @@ export function membersByAddress(members: Members): readonly StateMember[] {
   return facts.byAddress
 }
 
-/** The members of each data centre by address; the data centres in the order of their first member. */
+/** Groups members by data center, sorted by address. Data centers are ordered by their first member. */
 export function membersByDc(members: Members): ReadonlyMap<string, readonly StateMember[]> {
   const facts = factsOf(members)
   if (facts.byDc !== undefined) return facts.byDc
@@ -85,7 +85,7 @@ export function membersOfDc(members: Members, dc: string): readonly StateMember[
   return membersByDc(members).get(dc) ?? []
 }
 
-/** The watch ring of one data centre. */
+/** The monitoring ring of a data center. */
 export function ringOf(members: Members, dc: string): readonly string[] {
   const facts = factsOf(members)
   facts.rings ??= new Map()
@@ -97,7 +97,7 @@ export function ringOf(members: Members, dc: string): readonly string[] {
   return ring
 }
 
-/** The members of one data centre that became up, oldest first. */
+/** The members of a data center that have an up number, oldest first. */
 export function agedOfDc(members: Members, dc: string): readonly StateMember[] {
   const facts = factsOf(members)
   facts.agedByDc ??= new Map()
@@ -111,7 +111,7 @@ export function agedOfDc(members: Members, dc: string): readonly StateMember[] {
   return aged
 }
 
-/** A new list with some members added, replaced or removed; the equal list of the pool if there is one. */
+/** Returns a list with members added, replaced or removed, reusing an identical list from `pool` if there is one. */
 export function changeMembers(
   members: Members,
   put: readonly StateMember[],
@@ -151,7 +151,7 @@ function copyMembers(
   return changed
 }
 
-/** Shares equal lists between many nodes in one process. Bounded; a dropped list only costs memory. */
+/** Interns member lists across the nodes of one process. Bounded: evicting a list only loses sharing. */
 export class MembersPool {
   readonly #byDigest = new Map<number, Members>()
   readonly #countMax: number

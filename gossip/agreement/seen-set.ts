@@ -1,13 +1,16 @@
 /**
- * Seen set [Data]: the members that have seen this version, one bit per member in the order of the sorted ids.
+ * An immutable bitset of the members that have seen a version, indexed by sorted member id.
  *
- * Nodes with the same version have the same id list, so bits need no names: five thousand members fit into a datagram, and
- * a union is an OR. Immutable.
+ * Nodes with the same version have the same id list, so ids need not be sent. Five thousand members fit in a datagram,
+ * and a union is a bitwise OR.
  */
 import { type Members, placeOfId, sortedIds } from './roster.ts'
 import { hashBytes } from './state-digest.ts'
 
-/** It serves as a ReadonlySet but does not declare that: with the types of ES2025, which a user may have, a set needs more methods. */
+/**
+ * Usable as a ReadonlySet but not declared as one, because that requires more methods for users who compile with ES2025
+ * types.
+ */
 export class SeenSet implements Iterable<string> {
   readonly ids: readonly string[]
   /** Never changed after construction. */
@@ -33,7 +36,7 @@ export class SeenSet implements Iterable<string> {
     return new SeenSet(ids, bits)
   }
 
-  /** From the wire: undefined if the length does not match the members. The bytes are copied. */
+  /** Copies a received bitset. Returns undefined if it does not match the member count. */
   static ofBits(members: Members, bits: Uint8Array): SeenSet | undefined {
     const ids = sortedIds(members)
     if (bits.length !== (ids.length + 7) >>> 3) return undefined

@@ -1,6 +1,6 @@
 /**
- * Agreement snapshot [Data + rule]: a plain copy of the agreed state for operators and tests, sorted by age. It does not
- * change afterwards.
+ * Builds an immutable plain-object snapshot of the membership state for operators and tests, with members sorted by
+ * age.
  */
 import { compareAges } from './ages.ts'
 import type { MeshState, ReachabilityStatus, StateMember } from './mesh-state.ts'

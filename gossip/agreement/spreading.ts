@@ -1,9 +1,9 @@
 /**
- * Spreading [Machine]: decides when this node sends its version to which peers.
+ * Decides when, and to which peers, this node gossips its state version.
  *
- * One random peer per tick is enough to find every difference in the end. But a leader may act only on a version that all
- * members have seen. So while a version is new and not yet seen by all, rounds follow quickly and go to several peers. The
- * number of rounds is limited, so that unreachable members do not cause endless traffic.
+ * One random peer per tick is enough to find every difference eventually. But the leader can act only on a version that
+ * all members have seen, so a new version triggers fast rounds to several peers until it converges. The number of
+ * rounds is capped so that unreachable members do not cause endless traffic.
  */
 
 import { memberDc } from '../datacenter.ts'
@@ -21,9 +21,9 @@ export interface SpreadingHooks {
   readonly sendStatus: (to: string) => void
 }
 
-/** Rounds beyond those that a rumour needs to reach all members, for lost messages and for the way back. */
+/** Rounds beyond the log2(n) needed to reach all members, to allow for message loss and for seen sets to propagate back. */
 const SPARE_ROUNDS = 5
-/** A new version leaves nearly at once: until all nodes hold it, they disagree about slot ownership. */
+/** Send a new version almost immediately, because nodes disagree on slot ownership until they all have it. */
 const FIRST_ROUND_MS = 10
 
 export class Spreading {
@@ -51,13 +51,13 @@ export class Spreading {
     this.#isOver = false
   }
 
-  /** This node holds a new version. */
+  /** Starts the fast gossip rounds. */
   onNews(membersCount: number): void {
     this.#roundsLeft = SPARE_ROUNDS + Math.ceil(Math.log2(membersCount + 1))
     if (!this.#isArmed) this.#arm(FIRST_ROUND_MS)
   }
 
-  /** Called once a second, or less often if no node is known to miss this version. */
+  /** Called once a second, or less often if no node is known to be missing this version. */
   onTick(): void {
     this.#sendToOne()
   }
@@ -66,7 +66,7 @@ export class Spreading {
     this.#isOver = true
   }
 
-  /** The delay is random within the interval, so that members do not send at the same moment. */
+  /** Jitters the delay so that members do not send in lockstep. */
   #arm(delayMs: number): void {
     this.#isArmed = true
     this.#ports.after(delayMs * (0.5 + this.#ports.random() / 2), () => this.#onRound())
@@ -91,8 +91,8 @@ export class Spreading {
   }
 }
 
-// The peer to gossip with next. News spreads fastest if peers that have not seen it are preferred. Other data centres are chosen
-// rarely, because the link is long and shared.
+// Target selection. Updates spread fastest when peers that have not seen them are preferred. Other data centers are
+// rarely chosen, because those links are slow and shared.
 
 export interface Peer {
   readonly id: string
@@ -104,14 +104,14 @@ interface TargetSettings {
   readonly dc: string
   /** Pekko's gossip-different-view-probability. */
   readonly differentViewProbability: number
-  /** The share of all gossip that goes to another data centre. */
+  /** Fraction of gossip sent to other data centers. */
   readonly crossDcProbability: number
 }
 
 /** Number of random draws to find a peer of the wanted kind. */
 const DRAWS_MAX = 8
 
-/** atomr's pick_gossip_target: from the cursor on, the first peer that is not this node. */
+/** atomr's pick_gossip_target: the first peer at or after the cursor that is not this node. */
 export function pickGossipTarget(peers: readonly string[], self: string, cursor: number): string | undefined {
   for (let step = 0; step < peers.length; step++) {
     const peer = peers[(cursor + step) % peers.length]!
@@ -121,8 +121,8 @@ export function pickGossipTarget(peers: readonly string[], self: string, cursor:
 }
 
 /**
- * Draws among the alive peers and prefers one that has not seen this state. If only peers of the wrong data centre come up,
- * draws from the member list instead.
+ * Samples live peers, preferring one that has not seen this state. Falls back to the member list if no sample is in the
+ * desired data center.
  */
 export function chooseTarget(
   state: MeshState,

@@ -1,9 +1,9 @@
 /**
- * State codec [Rule]: encodes states, or parts of them, as positional arrays, and decodes them.
+ * Encodes and decodes full or partial membership states as positional arrays.
  *
- * Decoding returns undefined for any invalid content: a duplicate id, a row about an unknown member, a number out of range.
- * So every decoded state is valid input for the rules. A part contains every member named in its rows, so it can be merged
- * by itself.
+ * Decoding returns undefined for any invalid content, such as a duplicate id, a row about an unknown member or an
+ * out-of-range number, so every decoded state is safe to merge. A partial state includes every member its rows
+ * reference, so it can be merged on its own.
  */
 import { isAddress, isCount, isFlag, isId, isRoles, isU32 } from '../messages.ts'
 import { STATUSES, statusRank } from './lifecycle.ts'
@@ -29,7 +29,7 @@ import { makeRow, type Records, rowEnd } from './reachability.ts'
 import type { SeenSet } from './seen-set.ts'
 import { CLOCK_COUNT_MAX, COUNTER_MAX, lifeKey, lifeOfKey } from './vector-clock.ts'
 
-/** Records of all rows together: a mesh cut in half has a few for each member. */
+/** Limit on the total number of reachability records. A mesh partitioned in half has a few per member. */
 export const RECORDS_COUNT_MAX = 262_144
 
 const RANK_REMOVED = statusRank('removed')
@@ -42,7 +42,7 @@ export interface Envelope {
   readonly seenBits: Uint8Array
 }
 
-/** `state` may be a part; `seen` belongs to the complete state that has the digest. */
+/** `state` may be partial. `seen` and `digest` refer to the full state. */
 export function encodeEnvelope(
   base: number,
   digest: number,

@@ -1,16 +1,16 @@
 /**
- * State digest [Rule]: one number for a complete state, so that two nodes compare their states with a few bytes.
+ * Computes a digest of the membership state, so that two nodes can compare states by exchanging a few bytes.
  *
- * Every part has its own hash and the digest is their sum. So the order does not matter, and a small change costs little.
- * The digest covers members, settings, reachability and clock, so nodes even notice different members under one clock. It does not
- * cover the seen set and removal records. Digests are cached as long as the part lives.
+ * The digest is the sum of per-entry hashes, so it is order-independent and can be updated incrementally. It covers
+ * members, settings, reachability and the vector clock, and so detects different members even under equal clocks. It
+ * excludes the seen set and removal records. Each collection's digest is cached for the lifetime of the collection.
  */
 import type { MeshState, ReachabilityRecord, StateMember, VectorClock } from './mesh-state.ts'
 
 /** 52 bits, so that the sum of two digests is still exact. */
 export const DIGEST_LIMIT = 2 ** 52
 
-/** The state without members: every node has held it. */
+/** Digest of the empty state, which every node starts with. */
 export const EMPTY_DIGEST = 0
 
 const memberDigests = new WeakMap<ReadonlyMap<string, StateMember>, number>()
@@ -34,7 +34,7 @@ export function membersDigest(members: ReadonlyMap<string, StateMember>): number
   return digest
 }
 
-/** Caches the digest of a new list that was made from an old one by a small change. */
+/** Caches a digest that the caller computed incrementally. */
 export function noteMembersDigest(members: ReadonlyMap<string, StateMember>, digest: number): void {
   memberDigests.set(members, digest)
 }
@@ -81,7 +81,10 @@ export function subtractDigests(a: number, b: number): number {
   return difference < 0 ? difference + DIGEST_LIMIT : difference
 }
 
-/** Two FNV-1a hashes with different constants, each finished by murmur3's mix: sums need 52 good bits. */
+/**
+ * Two FNV-1a hashes with different constants, each passed through murmur3's finalizer, since sums need 52 well-mixed
+ * bits.
+ */
 export function hashText(text: string): number {
   let low = 0x811c9dc5
   let high = 0x9e3779b9

@@ -1,8 +1,8 @@
 /**
- * Vector clock [Rule]: which of two versions of the agreed state is newer, or if they are concurrent.
+ * Vector clocks that version the membership state.
  *
- * Every life counts its own changes to the state, so two versions are compared entry by entry. Entries belong to lives, not
- * to ids: a node that came back starts a new entry, so its changes are never mistaken for those of its former life.
+ * Each member counts its own changes, and versions are compared entry by entry. Entries are keyed by id and generation,
+ * so a restarted node's changes are never confused with those it made before the restart.
  */
 import type { Life } from '../member.ts'
 import type { VectorClock } from './mesh-state.ts'
@@ -14,7 +14,7 @@ export const EMPTY_CLOCK: VectorClock = new Map()
 
 export const CLOCK_COUNT_MAX = 16_384
 
-/** Far above what an honest node reaches. Higher counters are refused, so that no node can exhaust the counter. */
+/** Far above what a correct node reaches. Higher values are refused, so that no node can exhaust the counter. */
 export const COUNTER_MAX = 2 ** 48
 
 /** An id contains no spaces. */
@@ -35,7 +35,7 @@ export function relation(a: VectorClock, b: VectorClock): ClockRelation {
   return isBehind ? 'before' : 'same'
 }
 
-/** Is an entry of `a` higher than in `b`? */
+/** True if any entry of `a` is higher than in `b`. */
 function exceeds(a: VectorClock, b: VectorClock): boolean {
   for (const [key, counter] of a) if (counter > (b.get(key) ?? 0)) return true
   return false
@@ -45,7 +45,7 @@ export function increment(clock: VectorClock, key: string): VectorClock {
   return new Map(clock).set(key, (clock.get(key) ?? 0) + 1)
 }
 
-/** The highest value of every entry; returns `a` or `b` itself if that is the result already. */
+/** Entry-wise maximum. Returns `a` or `b` itself if it already equals the result. */
 export function mergeClocks(a: VectorClock, b: VectorClock): VectorClock {
   const related = relation(a, b)
   if (related === 'same' || related === 'after') return a
@@ -55,7 +55,7 @@ export function mergeClocks(a: VectorClock, b: VectorClock): VectorClock {
   return merged
 }
 
-/** Drops the entries of ended lives: no node can still miss their changes. */
+/** Drops the entries of ended generations, whose changes all nodes already have. */
 export function prune(clock: VectorClock, isGone: (life: Life) => boolean): VectorClock {
   let kept: Map<string, number> | undefined
   for (const key of clock.keys()) {

@@ -1,10 +1,9 @@
 /**
- * Heartbeat monitor [Machine]: membership by heartbeats alone: a silent peer becomes suspect, dead and evicted.
+ * A heartbeat-only failure detector that moves a silent peer through the stages suspect, dead and evicted.
  *
- * Every node sends heartbeats on its own channel. For each peer it stores the time of the last heartbeat by its own clock,
- * never by the sender's. A scan after each heartbeat moves silent peers down one stage at a time, so that even after a long
- * pause the events suspect, dead and evicted come in this order. A heartbeat makes a peer alive again. No probes and no
- * agreement are needed.
+ * Every node sends heartbeats on its own channel and records each peer's last heartbeat using the local clock, never
+ * the sender's. After each send, a scan demotes silent peers one stage at a time, so the events arrive in order even
+ * after a long pause. A heartbeat makes a peer alive again. No probes or agreement are needed.
  */
 import { type HasRoles, heartbeatIntervalFor, isSameDc } from '../datacenter.ts'
 import { EventBus, type MembershipEvent, type MembershipEventType, type Subscription } from '../events.ts'
@@ -24,8 +23,8 @@ import {
 const NO_ROLES: HasRoles = { roles: [] }
 
 /**
- * The heartbeat message. The packet names the sender. The message carries the sender's birth and incarnation, so that a receiver
- * with an older record of the sender notices.
+ * The heartbeat message. The sender's id is in the packet header. The message carries its generation and incarnation,
+ * so that the receiver can detect a stale member record.
  */
 export const BEAT = 41
 
@@ -42,7 +41,7 @@ export interface MonitorPeer {
   readonly id: string
   /** The peer's address; empty while only its heartbeats are known. */
   readonly endpoint: string
-  /** By this node's monotonic clock. */
+  /** When the peer was last seen, on the local monotonic clock. */
   readonly heardMs: number
   readonly stage: Stage
 }
@@ -50,9 +49,9 @@ export interface MonitorPeer {
 export interface MonitorPorts extends Timing, Pick<RandomSource, 'random'> {
   /** Publishes one heartbeat of this node. `to` is valid during the call only. */
   beat(channel: string, to: readonly MonitorPeer[]): void
-  /** This node or a peer; the roles name its data centre. Default: all are in one data centre. */
+  /** Looks up this node or a peer, whose roles give its data center. By default all nodes are in one data center. */
   memberOf?(id: string): HasRoles
-  /** A heartbeat of this peer is overdue: the first sign of a failure. */
+  /** Called when a peer's heartbeat is overdue, the earliest sign of a failure. */
   onMissed?(id: string): void
 }
 
@@ -74,13 +73,13 @@ export function heartbeatChannel(clusterName: string, nodeId: string): string {
 export class HeartbeatMonitor {
   readonly counters = {
     heartbeatsSent: 0,
-    /** Copies of these heartbeats, one per receiving peer. */
+    /** Heartbeats sent, counted once per recipient. */
     peersBeaten: 0,
     /** Heartbeats that were due from a peer and did not arrive. */
     heartbeatsMissed: 0,
-    /** From other nodes of this cluster; without ignored and refused ones. */
+    /** Heartbeats accepted from other nodes of this cluster. */
     heartbeatsReceived: 0,
-    /** This node's own, or another cluster's. */
+    /** Heartbeats from this node itself or from another cluster. */
     heartbeatsIgnored: 0,
     /** Malformed, or from an unknown peer beyond the limit. */
     heartbeatsRefused: 0,
@@ -101,11 +100,11 @@ export class HeartbeatMonitor {
   private readonly rounds: BeatRounds<Entry>
   private readonly callbacks = new Map<number, Subscription>()
   private callbackIdLast = 0
-  /** Number of the start that owns the timer; 0 while stopped. */
+  /** Identifies the active timer loop, so that stale timers are ignored. 0 while stopped. */
   private run = 0
   private runLast = 0
 
-  /** Throws if `config` has a monitorProblem. */
+  /** Throws if `config` is invalid. */
   constructor(
     self: MonitorSelf,
     config: MonitorConfig,
@@ -151,7 +150,7 @@ export class HeartbeatMonitor {
     return this.entries.values()
   }
 
-  /** Sends a heartbeat at once and then every heartbeatMs. No effect while running. */
+  /** Sends a heartbeat immediately and then every heartbeatMs. No-op if already running. */
   start(): void {
     if (this.isRunning) return
     this.run = ++this.runLast
@@ -163,7 +162,7 @@ export class HeartbeatMonitor {
     this.run = 0
   }
 
-  /** Takes effect at once. Returns the problem of the new config, if any; then nothing has changed. */
+  /** Applies the changes immediately. If they are invalid, returns an error message and changes nothing. */
   configure(changes: Partial<MonitorConfig>): string | undefined {
     const next = { ...this.current, ...changes }
     const problem = monitorProblem(next)
@@ -177,7 +176,7 @@ export class HeartbeatMonitor {
     return undefined
   }
 
-  /** Ids count from 1 and are not used twice. */
+  /** Returns the callback's id. Ids start at 1 and are never reused. */
   addCallback(callback: (event: MembershipEvent) => void): number {
     const subscription = this.events.subscribe(callback)
     this.callbackIdLast++
@@ -191,7 +190,7 @@ export class HeartbeatMonitor {
     return this.callbacks.delete(callbackId)
   }
 
-  /** Adds a peer before its first heartbeat. False if it is known already, or invalid, or beyond the limit. */
+  /** Adds a peer before its first heartbeat. Returns false if it is already known, invalid or over the peer limit. */
   registerPeer(id: string, endpoint: string): boolean {
     return !this.entries.has(id) && this.join(id, endpoint)
   }
@@ -231,7 +230,7 @@ export class HeartbeatMonitor {
     return 'revived'
   }
 
-  /** Checks all peers: each moves down as far as its silence requires, with one event per stage. */
+  /** Demotes each peer according to the time since its last heartbeat, emitting one event per stage. */
   scan(nowMs: number): void {
     const rounds = beatsInRound(this.entries.size, this.current.sampleCount)
     for (const entry of this.entries.values()) {
@@ -270,14 +269,14 @@ export class HeartbeatMonitor {
     return this.ports.memberOf?.(id) ?? NO_ROLES
   }
 
-  /** Interval of heartbeats to this peer, and of its heartbeats to us. */
+  /** The heartbeat interval between this node and the peer, in both directions. */
   private intervalFor(entry: Entry): number {
     const { crossDcHeartbeatMs, heartbeatMs } = this.current
     const cross = { heartbeatMs: Math.max(crossDcHeartbeatMs, heartbeatMs) }
     return heartbeatIntervalFor(this.memberOf(this.self.nodeId), this.memberOf(entry.id), heartbeatMs, cross)
   }
 
-  /** Factor for the timeouts of this peer: above 1 for other data centres. */
+  /** Multiplier for the peer's timeouts. Above 1 for other data centers. */
   private timeoutFactorFor(entry: Entry): number {
     const { crossDcPauseMs, suspectMs } = this.current
     const isLocal = isSameDc(this.memberOf(this.self.nodeId), this.memberOf(entry.id))
@@ -361,20 +360,20 @@ function isEndpoint(endpoint: string): boolean {
 }
 
 interface Rounded {
-  /** The index of the peer; only BeatRounds changes it. */
+  /** The peer's array index, maintained by BeatRounds. */
   at: number
 }
 
 /**
- * Chooses the peers of the next heartbeat, if a heartbeat does not go to all peers.
+ * Chooses the recipients of the next heartbeat when sampling is enabled.
  *
- * SWIM 4.3's shuffled rounds: each heartbeat goes to random peers that had none in this round. So the load is spread at
- * random but no peer is left out: two heartbeats to one peer are less than two rounds apart. The array is shuffled in place
- * only as far as it is used, so the cost is that of the chosen peers.
+ * Uses the shuffled round-robin of SWIM 4.3: each heartbeat goes to random peers not yet picked in this round. This
+ * spreads the load while keeping consecutive heartbeats to any peer less than two rounds apart. The array is shuffled
+ * incrementally in place, so the cost is proportional to the number of recipients.
  */
 export class BeatRounds<Peer extends Rounded> {
   private readonly peers: Peer[] = []
-  /** Peers before this index had their heartbeat in this round. */
+  /** Peers before this index have been sent a heartbeat in this round. */
   private servedCount = 0
   private readonly random: () => number
 
@@ -418,7 +417,7 @@ export class BeatRounds<Peer extends Rounded> {
     return this.peers.slice(start, end)
   }
 
-  /** Returns the index that is free now. */
+  /** Returns the vacated index. */
   private move(from: number, to: number): number {
     this.place(this.peers[from]!, to)
     return from

@@ -1,9 +1,8 @@
 /**
- * Heartbeat sender [Machine]: requests heartbeats along the watch ring and evaluates the replies with phi.
+ * Requests heartbeats from monitored peers and feeds the replies to a phi accrual failure detector.
  *
- * In every interval this node requests a heartbeat from each watched peer. Each reply feeds the detector of that peer. The
- * sender reports when a peer's phi crosses the threshold, in both directions. A peer that never replied is judged from the
- * first request on.
+ * Each peer gets one request per interval and has its own detector. The sender reports when a peer's phi crosses the
+ * threshold in either direction. For a peer that has never replied, the time is measured from the first request.
  */
 import { PHI_DEFAULTS, type PhiConfig, PhiDetector } from './phi.ts'
 
@@ -14,7 +13,7 @@ export interface HeartbeatSenderPorts {
   onAvailable(id: string): void
 }
 
-/** State of the heartbeats of one peer. */
+/** Heartbeat state of one peer. */
 export interface PeerHeartbeat {
   readonly id: string
   readonly detector: PhiDetector
@@ -50,7 +49,7 @@ export class HeartbeatSender {
     return this.watched.values()
   }
 
-  /** Called once per heartbeat interval: first the status changes, then the next requests. */
+  /** Call once per heartbeat interval. Reports status changes, then sends the next requests. */
   onTick(nowMs: number): void {
     // Callbacks may change the watched peers, so iterate over a copy.
     for (const peer of [...this.watched.values()]) {
@@ -72,7 +71,7 @@ export class HeartbeatSender {
   /** Replies from unwatched peers, and replies without a request, are ignored and counted. */
   onAnswer(id: string, sequence: number, nowMs: number): void {
     const peer = this.watched.get(id)
-    // Each request is answered at most once. A late reply to an earlier request adds nothing to a newer reply.
+    // Count each request at most once, and ignore a late reply once a newer one has arrived.
     if (peer === undefined || sequence <= peer.replySequence || sequence > peer.requestCount) {
       this.counters.answersIgnored++
       return

@@ -1,12 +1,12 @@
 /**
- * Heartbeat stages [Data + rule]: the steps alive, suspect, dead and evicted, by the time since the last heartbeat of a peer. Three
- * timeouts (3, 5 and 10 heartbeat intervals by default) define the steps.
+ * Heartbeat monitor configuration, and the mapping from the time since a peer's last heartbeat to its stage: alive,
+ * suspect, dead or evicted. The three timeouts default to 3, 5 and 10 heartbeat intervals.
  */
 import { CROSS_DC_DEFAULTS } from '../datacenter.ts'
 
 export type Stage = 'alive' | 'suspect' | 'dead' | 'evicted'
 
-/** From the top down. */
+/** In order of increasing severity. */
 export const STAGES: readonly Stage[] = ['alive', 'suspect', 'dead', 'evicted']
 
 export interface MonitorConfig {
@@ -19,13 +19,19 @@ export interface MonitorConfig {
   /** At least deadMs. The peer is forgotten: a later heartbeat is a new join. */
   readonly evictMs: number
   /**
-   * Number of peers that get each heartbeat; 0: all. With sampling a peer is heard once per round, so all three timeouts
-   * are multiplied by the number of heartbeats in a round. Must be the same on every node.
+   * Number of recipients per heartbeat, or 0 for all peers. With sampling, each peer's heartbeat arrives once per
+   * round, so all three timeouts are multiplied by the number of heartbeats in a round. Must be the same on every node.
    */
   readonly sampleCount: number
-  /** Heartbeat interval to peers in other data centres, if it is longer than heartbeatMs: the link is long and shared. */
+  /**
+   * Heartbeat interval for peers in other data centers, whose links are slow and shared. Used only if above
+   * heartbeatMs.
+   */
   readonly crossDcHeartbeatMs: number
-  /** Accepted silence of such a peer before it is suspected; its other timeouts grow by the same factor. */
+  /**
+   * How long a peer in another data center may be silent before it is suspected. Its other timeouts scale by the same
+   * factor.
+   */
   readonly crossDcPauseMs: number
   /** Beyond this limit heartbeats of unknown peers are refused and counted. */
   readonly peersCountMax: number
@@ -45,7 +51,7 @@ export const MONITOR_DEFAULTS: MonitorConfig = {
 /** One day. */
 const TIMEOUT_MS_MAX = 86_400_000
 
-/** Describes what is wrong with a config; undefined if it is valid. */
+/** Returns an error message, or undefined if the config is valid. */
 export function monitorProblem(config: MonitorConfig): string | undefined {
   for (const name of ['heartbeatMs', 'suspectMs', 'deadMs', 'evictMs'] as const) {
     const valueMs = config[name]
@@ -63,7 +69,7 @@ export function monitorProblem(config: MonitorConfig): string | undefined {
   return undefined
 }
 
-/** The stage for a silence of this length. A limit counts as soon as it is reached. */
+/** Returns the stage of a peer last seen `ageMs` ago. Thresholds are inclusive. */
 export function stageOf(
   ageMs: number,
   config: Pick<MonitorConfig, 'suspectMs' | 'deadMs' | 'evictMs'>,
@@ -74,13 +80,13 @@ export function stageOf(
   return 'alive'
 }
 
-/** The next stage below `from` on the way to `to`; undefined if `to` is not below. */
+/** Returns the stage after `from`, or undefined if `to` is not more severe than `from`. */
 export function stepDown(from: Stage, to: Stage): Stage | undefined {
   const at = STAGES.indexOf(from)
   return STAGES.indexOf(to) > at ? STAGES[at + 1] : undefined
 }
 
-/** Number of heartbeats until every peer has had one. */
+/** Number of heartbeats needed to reach every peer once. */
 export function beatsInRound(peersCount: number, sampleCount: number): number {
   return sampleCount === 0 ? 1 : Math.max(1, Math.ceil(peersCount / sampleCount))
 }

@@ -1,21 +1,21 @@
 /**
- * Phi [Rule + machine]: Hayashibara's phi accrual failure detector, with Akka's approximation of the normal distribution.
+ * Implements Hayashibara's phi accrual failure detector, with Akka's approximation of the normal distribution.
  *
- * The gaps between past heartbeats predict the next one. Phi is the negative decimal logarithm of the probability that the
- * heartbeat comes even later than now: phi 8 is wrong once in a hundred million times. So one threshold fits every link.
- * The current time is passed in as an argument.
+ * Past inter-arrival times predict the next heartbeat. Phi is -log10 of the probability that the heartbeat will still
+ * arrive, so phi = 8 means one false positive in 10^8, and one threshold fits every link. The caller supplies the
+ * current time.
  */
 
 export interface PhiConfig {
-  /** Above this value the peer counts as unavailable. A lower value is faster and more often wrong. */
+  /** Phi at which a peer counts as unavailable. Lower values detect failures faster but give more false positives. */
   readonly threshold: number
-  /** Number of remembered gaps. */
+  /** Number of inter-arrival times kept. */
   readonly samplesCountMax: number
   /** Lower limit, so that after very regular heartbeats a slightly late one is not suspicious. */
   readonly stdDeviationMsMin: number
-  /** A silence that is not suspicious yet: a garbage collection, one or two lost heartbeats. */
+  /** Extra delay to tolerate, for a GC pause or one or two lost heartbeats. */
   readonly acceptablePauseMs: number
-  /** The expected gap before the first one was measured: the heartbeat interval. */
+  /** Expected inter-arrival time until one has been measured, normally the heartbeat interval. */
   readonly firstEstimateMs: number
 }
 
@@ -27,10 +27,10 @@ export const PHI_DEFAULTS: PhiConfig = {
   firstEstimateMs: 1000,
 }
 
-/** Standard deviation of the first estimate, as a share of it. */
+/** Standard deviation of the first estimate, as a fraction of it. */
 const FIRST_DEVIATION_SHARE = 0.25
 
-/** Describes what is wrong with a config; undefined if it is valid. */
+/** Returns an error message, or undefined if the config is valid. */
 export function phiProblem(config: PhiConfig): string | undefined {
   if (!(config.threshold > 0)) return 'threshold must be above 0'
   if (!Number.isSafeInteger(config.samplesCountMax) || config.samplesCountMax < 1)
@@ -51,7 +51,7 @@ export function phi(elapsedMs: number, meanMs: number, stdDeviationMs: number): 
   return elapsedMs > meanMs ? -Math.log10(e / (1 + e)) : -Math.log10(1 - 1 / (1 + e))
 }
 
-/** The last gaps, with their mean and standard deviation updated incrementally. */
+/** A sliding window of inter-arrival times with an incrementally updated mean and standard deviation. */
 export class GapHistory {
   private readonly gaps: number[] = []
   private readonly countMax: number
@@ -95,11 +95,11 @@ export class GapHistory {
 export class PhiDetector {
   private readonly config: PhiConfig
   private readonly history: GapHistory
-  /** Time of the last heartbeat, or since when the first one is expected. */
+  /** Time of the last heartbeat, or the start of monitoring if none has arrived. */
   private sinceMs: number | undefined = undefined
   private hasBeaten = false
 
-  /** Throws if `config` has a phiProblem. */
+  /** Throws if `config` is invalid. */
   constructor(config: PhiConfig = PHI_DEFAULTS) {
     const problem = phiProblem(config)
     if (problem !== undefined) throw new Error(problem)
@@ -111,13 +111,13 @@ export class PhiDetector {
     return this.history.count
   }
 
-  /** From now on the first heartbeat is expected, so that a peer that never sends one is detected too. */
+  /** Starts monitoring, so that a peer that never sends a heartbeat is detected too. */
   expect(nowMs: number): void {
     this.sinceMs ??= nowMs
   }
 
   onBeat(nowMs: number): void {
-    // The gap caused by a failure is not typical: do not add it to the history.
+    // An interval that spans a failure is an outlier, so keep it out of the history.
     if (this.hasBeaten && this.isAvailable(nowMs)) this.history.add(Math.max(0, nowMs - this.sinceMs!))
     this.hasBeaten = true
     this.sinceMs = nowMs

@@ -1,11 +1,11 @@
 /**
- * Watch ring [Rule]: which member watches which others: Pekko's heartbeat ring.
+ * Assigns the peers that each member monitors, based on Pekko's heartbeat ring.
  *
- * Ids are on a circle in the order of their hashes, and each member watches the next `count` reachable ones clockwise. So
- * the cost per member does not depend on the size of the mesh, and members of one rack do not only watch each other.
- * Unreachable members in between are watched too, but do not count. So every member is watched by the `count` reachable
- * members before it, however many members around it are silent. (Pekko stops at `count` members in all, so the end of a
- * long silent run has no watcher.)
+ * Ids are ordered on a ring by hash, and each member monitors the next `count` reachable ones clockwise. The cost per
+ * member is therefore independent of mesh size, and members of a rack do not monitor only each other. Unreachable
+ * members in between are also monitored but do not count, so every member is monitored by its `count` reachable
+ * predecessors however many of its neighbors are unreachable. (Pekko stops at `count` members in total, which leaves
+ * the end of a long unreachable range unmonitored.)
  */
 
 const FNV_OFFSET = 0x811c9dc5
@@ -18,7 +18,7 @@ export function ringHash(id: string): number {
   return hash >>> 0
 }
 
-/** The order on the circle; ids with equal hashes are ordered as text. */
+/** Ring order: by hash, then lexicographically. */
 export function compareOnRing(a: string, b: string): number {
   return ringHash(a) - ringHash(b) || (a < b ? -1 : a > b ? 1 : 0)
 }
@@ -53,7 +53,7 @@ export function watchedBy(
   return watched
 }
 
-/** The index of `id` on the circle, or where it would be inserted. */
+/** The index of `id` on the ring, or its insertion point. */
 function placeOf(id: string, ids: readonly string[]): number {
   let low = 0
   let high = ids.length

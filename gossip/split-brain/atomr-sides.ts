@@ -1,8 +1,9 @@
 /**
- * Atomr sides [Data + rule]: the two sides of a split as atomr counts them: all members that are not down.
+ * Divides the members that are not down into the two sides of a partition, as atomr does.
  *
- * No data centres, roles or uncertain members, and a node can be unreachable for itself if others say so. Kept apart from
- * Pekko's counting, so that each follows its own specification (atomr-cluster, sbr_runtime).
+ * atomr has no notion of data centers, roles or uncertain members, and a node counts itself as unreachable if others
+ * report it so. This is separate from the Pekko logic so that each follows its own specification (atomr-cluster,
+ * sbr_runtime).
  */
 import type { StateMember } from '../agreement/mesh-state.ts'
 import type { PartitionView } from './view.ts'

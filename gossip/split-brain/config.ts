@@ -1,8 +1,8 @@
 /**
- * Split-brain config [Table + rule]: parses the operator's options into settings, or into a list of errors.
+ * Parses split-brain resolver options into settings or a list of errors.
  *
- * Options have Pekko's names and are rows; each row parses one value or refuses it. An option that the chosen strategy does
- * not use is an error: an operator who sets quorum-size with keep-majority expects a protection that does not exist.
+ * Options use Pekko's names. An option that the chosen strategy does not use is an error: an operator who sets
+ * quorum-size with keep-majority would be relying on protection that does not exist.
  */
 import { ROLE_BYTES_MAX } from '../member.ts'
 import { isAddress, isName } from '../messages.ts'
@@ -153,7 +153,7 @@ export function parseSplitBrain(options: SplitBrainOptions): ParsedSettings {
   return errors.length > 0 ? { errors } : { settings }
 }
 
-/** Errors in the combination of options that are valid on their own. */
+/** Reports options that are individually valid but inconsistent with each other. */
 function mismatches(settings: SplitBrainSettings, options: SplitBrainOptions): readonly string[] {
   const errors: string[] = []
   const { strategy, compat } = settings

@@ -1,9 +1,9 @@
 /**
- * Decide [Rule]: from a view to a decision: which members to down, and why.
+ * Computes a split-brain decision from a partition view: which members to down, and why.
  *
- * The strategy returns an outcome, and this file turns it into member ids. Indirectly connected members are downed first,
- * and the strategy judges the remaining members once more. If these still contain indirectly connected members, all are
- * downed. Deadlines, leaders and the lease are handled by resolver.ts.
+ * The strategy returns an outcome, which this file resolves to member ids. Indirectly connected members are downed
+ * first, and the strategy is then run again on the remainder. If that still contains indirectly connected members, all
+ * members are downed. resolver.ts handles deadlines, leadership and the lease.
  */
 import type { MemberStatus } from '../agreement/mesh-state.ts'
 import { memberDc } from '../datacenter.ts'
@@ -35,7 +35,7 @@ export function decide(view: PartitionView, settings: SplitBrainSettings): Decis
   )
 }
 
-/** Downs the whole data centre (with atomr the whole mesh): for a split that stays unstable for too long. */
+/** Downs the whole data center (with atomr, the whole mesh). Used when a partition stays unstable for too long. */
 export function decideDownAll(view: PartitionView, settings: SplitBrainSettings, reason: string): Decision {
   if (settings.compat === 'atomr') return { action: 'down-all', ids: atomrIds(view, 'down-all'), reason }
   const partition = partitionOf(view, settings.role)!
@@ -43,7 +43,7 @@ export function decideDownAll(view: PartitionView, settings: SplitBrainSettings,
   return { action: 'down-all', ids, reason }
 }
 
-/** Is any member unreachable that counts under these rules? */
+/** True if any member that counts under the configured rules is unreachable. */
 export function isSplit(view: PartitionView, settings: SplitBrainSettings): boolean {
   if (view.members.every((member) => member.isReachable)) return false
   if (settings.compat === 'atomr') return atomrSidesOf(view).unreachable.length > 0
@@ -59,7 +59,7 @@ function isTorn({ members, unreachable }: Partition): boolean {
   return unreachable.size > 0 && members.some(({ id, status }) => isProbed(status) && unreachable.has(id))
 }
 
-/** Members that are down already need no decision. */
+/** Members that are already down need no decision. */
 function isProbed(status: MemberStatus): boolean {
   return status !== 'down' && status !== 'removed'
 }
@@ -118,7 +118,7 @@ function idsOfRest(
   return action === 'down-indirectly-connected' ? undefined : idsFor(rest, action, strategy, settings)
 }
 
-/** In the order of the view, this node last: it may stop as soon as it is downed. */
+/** Returns ids in view order but with this node last, because it may stop as soon as it is downed. */
 function selectIds(partition: Partition, isChosen: (id: string) => boolean): readonly string[] {
   const ids: string[] = []
   let isSelfChosen = false

@@ -1,9 +1,8 @@
 /**
- * Decision [Data]: the outcome of a strategy, and the decision made from it.
+ * Types for a split-brain strategy's outcome and the decision derived from it.
  *
- * An outcome names a group of members, never single ids; one rule (decide.ts) turns it into the ids to down. So no strategy
- * can down a member by its own computation. Groups are seen from the deciding node: `down-reachable` means that this side
- * gives up.
+ * An outcome identifies a group of members, and only decide.ts resolves groups to ids, so a strategy cannot down
+ * arbitrary members. Groups are relative to the deciding node: `down-reachable` means that its own side goes down.
  */
 
 export type DowningAction =
@@ -11,9 +10,9 @@ export type DowningAction =
   | 'down-unreachable'
   | 'down-reachable'
   | 'down-all'
-  /** atomr's way of giving up: each node downs itself. */
+  /** Used by atomr, where each node on the losing side downs itself. */
   | 'down-self'
-  /** Downs the indirectly connected members; the others are decided as a partition of their own. */
+  /** Downs the indirectly connected members, then applies the strategy to the remainder. */
   | 'down-indirectly-connected'
   /** Used if the lease for `down-indirectly-connected` is denied. */
   | 'down-reachable-and-indirectly-connected'
@@ -44,7 +43,7 @@ export interface Decision {
 
 export const STAY_WHOLE: Decision = { action: 'stay', ids: [], reason: 'no member is unreachable' }
 
-// The possible outcomes of a strategy, as functions with readable names.
+// Outcome constructors
 
 export const stay = (reason: string): Outcome => ({ action: 'stay', reason })
 export const downUnreachable = (reason: string): Outcome => ({ action: 'down-unreachable', reason })

@@ -1,9 +1,10 @@
 /**
- * Etcd lease [Adapter]: the lease in etcd, through its JSON gateway (etcd 3.4 and later).
+ * Implements the split-brain lease on etcd, using its JSON gateway (etcd 3.4 and later).
  *
- * The lease is a key bound to an etcd lease, created by a transaction that requires that the key does not exist. The key's
- * create revision is the epoch, because etcd revisions only go up. Every request has a deadline. A refused, late or
- * malformed reply counts as `not held`, and a grant that is not certain is revoked. It never throws.
+ * The lease is a key attached to an etcd lease, created by a transaction only if it does not exist. The key's create
+ * revision serves as the epoch, because etcd revisions are monotonic. Every request has a deadline. A failed, late or
+ * malformed response counts as "not held", and a grant with an unknown outcome is revoked. Lease operations never
+ * throw.
  */
 import type { LeaseAnswer, LeasePort } from './lease.ts'
 
@@ -12,7 +13,7 @@ export interface EtcdLeaseOptions {
   readonly endpoints: readonly string[]
   /** One key per mesh. */
   readonly key: string
-  /** Per HTTP request; one lease operation takes up to five. */
+  /** Timeout per HTTP request. One lease operation makes up to five. */
   readonly requestMsMax?: number
   /** For example an authorization token. */
   readonly headers?: Readonly<Record<string, string>>
@@ -20,7 +21,7 @@ export interface EtcdLeaseOptions {
 
 const ENDPOINTS_COUNT_MAX = 9
 export const ANSWER_BYTES_MAX = 64 * 1024
-/** With more operations than this waiting, a new one gets `not held` at once. */
+/** When this many operations are queued, a new one immediately returns "not held". */
 const QUESTIONS_COUNT_MAX = 8
 
 const REQUEST_MS_MAX = 1500
@@ -28,7 +29,7 @@ const NOT_HELD: LeaseAnswer = { isHeld: false, epoch: 0 }
 
 type Json = Readonly<Record<string, unknown>>
 
-/** Our own grant, as etcd knows it. */
+/** The etcd lease granted to this node. */
 interface Grant {
   readonly leaseId: string
   readonly epoch: number
@@ -44,7 +45,7 @@ interface Entry {
 export class EtcdLease implements LeasePort {
   readonly counters: { requests: number; requestsFailed: number; granted: number; denied: number }
 
-  /** One operation after the other: a release must not overtake the next acquire. */
+  /** Serializes operations, so that a release and the following acquire cannot be reordered. */
   private queue: Promise<unknown>
   private queuedCount: number
   private readonly endpoints: readonly string[]
@@ -111,7 +112,7 @@ export class EtcdLease implements LeasePort {
     const entry = entryOf(objectOf(objectOf(listOf(answer?.responses)?.[0])?.response_range))
     if (entry?.leaseId !== leaseId) await this.post('/v3/lease/revoke', { ID: leaseId })
     if (entry === undefined || entry.holderId !== holderId) return NOT_HELD
-    // The key is ours already, from a request whose reply was lost: renew it.
+    // We already own the key, from a request whose response was lost. Renew it.
     this.grant = { leaseId: entry.leaseId, epoch: entry.epoch }
     return this.tryRenew(entry.epoch)
   }
@@ -134,7 +135,7 @@ export class EtcdLease implements LeasePort {
     return entry?.epoch === epoch && entry.leaseId === grant.leaseId ? { isHeld: true, epoch } : NOT_HELD
   }
 
-  /** The first reply from any endpoint; undefined if none replies. */
+  /** Tries each endpoint in turn. Returns undefined if none responds. */
   private async post(path: string, body: Json): Promise<Json | undefined> {
     for (let tries = 0; tries < this.endpoints.length; tries++) {
       const answer = await this.postTo(this.endpoints[this.endpointIndex]!, path, body)
@@ -165,7 +166,7 @@ export class EtcdLease implements LeasePort {
   }
 }
 
-/** Undefined if the body is longer. */
+/** Reads the body. Returns undefined if it exceeds `bytesMax`. */
 async function textWithin(response: Response, bytesMax: number): Promise<string | undefined> {
   const chunks: Uint8Array[] = []
   let bytes = 0

@@ -1,8 +1,8 @@
 /**
- * Explain [Rule]: describes what the resolver would decide now, why, and when.
+ * Produces a human-readable explanation of what the split-brain resolver would decide now, why, and when.
  *
- * It calls the same rules as the resolver, so the text always matches the real decision. Any node can be asked at any time,
- * with any settings, without side effects.
+ * It calls the same functions as the resolver, so the text always matches the real decision. It has no side effects and
+ * works on any node with any settings.
  */
 import { memberDc } from '../datacenter.ts'
 import { atomrSidesOf } from './atomr-sides.ts'
@@ -17,7 +17,7 @@ import { findStrategy } from './strategies.ts'
 import { hangsOnUnheard, unheardIn } from './unheard.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
-/** Longer lists are cut after this many names. */
+/** Longer lists are truncated. */
 export const NAMES_SHOWN_MAX = 20
 
 export function explain(

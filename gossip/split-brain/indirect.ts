@@ -1,10 +1,10 @@
 /**
- * Indirectly connected members [Rule]: members that are unreachable for some, but still reached through others.
+ * Detects indirectly connected members, which some members cannot reach but others can.
  *
- * In a clean split or a crash the observers are on one side and the unreachable members on the other. A member is
- * indirectly connected if it is both observer and subject, or if it is reported unreachable but has seen this very version.
- * While such members exist, counting two sides gives wrong results. They are downed first, and the others are decided
- * without their records. (Pekko, DowningStrategy.indirectlyConnected.)
+ * In a clean partition or a crash, the observers are on one side and the unreachable members on the other. A member is
+ * indirectly connected if it is both an observer and a subject, or if it is reported unreachable but has seen the
+ * current version. Such members make counting two sides unreliable, so they are downed first and the decision for the
+ * others ignores their records. See Pekko's DowningStrategy.indirectlyConnected.
  */
 import { isDownable, type Partition } from './partition.ts'
 
@@ -19,7 +19,10 @@ function inCycles(partition: Partition): ReadonlySet<string> {
   return both
 }
 
-/** Observer and subject of each record whose subject has seen this version: some member does reach it. */
+/**
+ * Returns the observer and subject of each record whose subject has seen this version, and so is reachable by some
+ * member.
+ */
 function heardOf(partition: Partition): ReadonlySet<string> {
   const heard = new Set<string>()
   for (const record of partition.records) {
@@ -41,14 +44,14 @@ export function hasIndirectlyConnected(partition: Partition): boolean {
   return indirectlyConnected(partition).size > 0
 }
 
-/** Is any unreachable member not indirectly connected? */
+/** True if some unreachable member is not indirectly connected. */
 export function hasCleanSplit(partition: Partition): boolean {
   const indirect = indirectlyConnected(partition)
   for (const id of partition.unreachable) if (!indirect.has(id)) return true
   return false
 }
 
-/** The same members without the records between indirectly connected ones. */
+/** Returns the partition without the records between indirectly connected members. */
 export function cleanRest(partition: Partition): Partition {
   const cycles = inCycles(partition)
   const heard = heardOf(partition)

@@ -1,14 +1,15 @@
 /**
- * Lease [Data]: a register outside the mesh that has at most one holder at a time.
+ * Interface to an external lease that has at most one holder at a time.
  *
- * If both sides of a split could survive, a register that both can reach decides. Each grant has a higher epoch than all
- * earlier ones. The epoch is a fencing token: it marks every act under the lease, so that a late act of a former holder can
- * be detected. Replies come after the call, at most once, and perhaps never; every error is reported as `not held`.
+ * The lease breaks the tie when both sides of a partition could survive. Each grant has a higher epoch than all earlier
+ * ones. The epoch is a fencing token attached to every action taken under the lease, so late actions by a previous
+ * holder can be detected. Callbacks run asynchronously, at most once, and possibly never. Every error is reported as
+ * "not held".
  */
 
 export interface LeaseAnswer {
   readonly isHeld: boolean
-  /** The epoch of the grant; without meaning if not held. */
+  /** The epoch of the grant. Meaningless if the lease is not held. */
   readonly epoch: number
 }
 
@@ -18,7 +19,7 @@ export interface LeasePort {
    * the same epoch.
    */
   acquire(holderId: string, ttlMs: number, callback: (answer: LeaseAnswer) => void): void
-  /** Starts the full TTL again. */
+  /** Resets the TTL. */
   renew(epoch: number, callback: (answer: LeaseAnswer) => void): void
   /** If this fails, the lease ends after its TTL. */
   release(epoch: number): void

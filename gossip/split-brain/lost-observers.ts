@@ -1,22 +1,21 @@
 /**
- * Lost observers [Rule]: ignores records of observers that are cut off themselves, if those records would keep a minority
- * alive.
+ * Prevents stale records from unreachable observers from keeping a minority alive.
  *
- * A row stays until its observer changes it, and the new row of an observer that is cut off does not arrive. If a second
- * partition comes before the rows of a first one are gone, the smaller side sees the members of the larger side as
- * indirectly connected. It would down them all and survive, beside the larger side that rightly survives too.
+ * A reachability row remains until its observer updates it, and updates from a partitioned observer never arrive. If a
+ * second partition occurs before the rows from the first are cleared, the minority sees the majority's members as
+ * indirectly connected. It would down them all and survive, while the majority correctly survives too.
  *
- * So if this side would survive because of indirectly connected members, decide again without the rows of lost observers:
- * those that a reachable member cannot reach and that have not seen this version. If this side must go down then, it does.
- * (Pekko believes these rows. The price of ignoring them: if the members behind a real partition really cannot reach each
- * other, both sides go down, as neither side can know.)
+ * So if this side would survive by downing indirectly connected members, decide again without the rows of lost
+ * observers: those that a reachable member cannot reach and that have not seen this version. If that decision downs
+ * this side, use it. Pekko trusts these rows. The cost of ignoring them is that both sides go down if the members on
+ * the other side really cannot reach each other, which this side cannot know.
  */
 import { decide } from './decide.ts'
 import type { Decision } from './decision.ts'
 import type { SplitBrainSettings } from './settings.ts'
 import type { PartitionView } from './view.ts'
 
-/** `decide`, but no side survives because of records that their observers can no longer correct. */
+/** Like `decide`, but never lets a side survive because of records that their observers can no longer correct. */
 export function decideAsHeard(view: PartitionView, settings: SplitBrainSettings): Decision {
   const decision = decide(view, settings)
   if (settings.compat !== 'pekko' || !goesOnByHalfLinks(view, decision)) return decision

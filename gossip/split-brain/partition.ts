@@ -1,10 +1,9 @@
 /**
- * Partition [Data + rule]: a split as Pekko counts it: reachable against unreachable members of this node's data centre.
+ * Counts the two sides of a partition as Pekko does: reachable versus unreachable members of the local data center.
  *
- * Members that are joining, weakly up, exiting or down have no vote. But the other side may have seen a last act of the
- * leader that this side has not: there a joining member may be up, and a leaving one exiting. So every count can be
- * repeated under such an assumption (`Assumption`). Unreachable members of other data centres are no split. (Pekko,
- * cluster/sbr/DowningStrategy.)
+ * Joining, weakly up, exiting and down members have no vote. However, the other side may have seen a leader action that
+ * this side missed, making a joining member up or a leaving member exiting, so each count takes an `Assumption`.
+ * Unreachable members of other data centers do not constitute a partition. See Pekko's cluster/sbr/DowningStrategy.
  */
 import type { ReachabilityRecord, StateMember } from '../agreement/mesh-state.ts'
 import { partitionByDc } from '../datacenter.ts'
@@ -13,10 +12,10 @@ import type { PartitionView } from './view.ts'
 
 export interface Partition {
   readonly selfId: string
-  /** All members of this data centre, unordered. */
+  /** All members of this data center, unordered. */
   readonly members: readonly StateMember[]
   readonly unreachable: ReadonlySet<string>
-  /** Which observer cannot reach which member, both of this data centre. */
+  /** Unreachability records whose observer and subject are both in this data center. */
   readonly records: readonly ReachabilityRecord[]
   readonly seen: ReadonlySet<string>
   /** Only members with this role are counted. */
@@ -52,7 +51,7 @@ export interface Assumption {
 export const AS_KNOWN: Assumption = { countsJoining: false, countsLeaving: true }
 export const AT_LEAST: Assumption = { countsJoining: false, countsLeaving: false }
 export const AT_MOST: Assumption = { countsJoining: true, countsLeaving: true }
-/** The statuses after the leader's next act. */
+/** The statuses after the next leader action. */
 export const AFTER_ACT: Assumption = { countsJoining: true, countsLeaving: false }
 
 export function isCounted(member: StateMember, role: string | undefined, assumption: Assumption): boolean {
@@ -109,7 +108,7 @@ export function firstMember(
   return first
 }
 
-/** Two lives at one address are ordered by id. */
+/** Members with the same address are ordered by id. */
 export function compareByAddress(a: StateMember, b: StateMember): number {
   return compareAddresses(a.address, b.address) || (a.id < b.id ? -1 : 1)
 }

@@ -1,15 +1,15 @@
 /**
- * Split-brain resolver [Machine]: decides when a split must be resolved, and follows the decision to its end.
+ * The split-brain resolver: determines when a partition must be resolved and drives the decision to completion.
  *
- * Every node observes the split, but only some may decide:
- * - Pekko: the leader of the reachable side (`shouldAct`, set by the caller). This matters most with a lease, since two
- *   members of one side would deny it to each other. A split that stays unstable for too long downs all members, on every
- *   node at once.
- * - atomr: each node decides for itself, repeatedly while the split lasts.
+ * Every node observes the partition, but which nodes decide depends on the rule set:
+ * - Pekko: the leader of the reachable side (`shouldAct`, set by the caller). This matters most with a lease, because
+ *   two members of one side would compete for it. If a partition stays unstable for too long, every node downs all
+ *   members.
+ * - atomr: each node decides for itself, repeatedly while the partition lasts.
  *
- * A decision that waits for the lease keeps the members for which it was made. Under Pekko's rules a decision that depends
- * on members that only seem reachable waits until they reply or are reported unreachable. The resolver returns the ids to
- * down; the caller downs them.
+ * A decision waiting for the lease applies only to the members it was computed for. Under Pekko's rules, a decision
+ * that depends on lagging members (which seem reachable but have not seen the current version) waits until they reply
+ * or are reported unreachable. The resolver only returns ids. The caller downs them.
  */
 import { decide, decideDownAll } from './decide.ts'
 import type { Decision } from './decision.ts'
@@ -20,28 +20,28 @@ import { type Deadlines, StabilityWatch } from './stability.ts'
 import { hangsOnUnheard } from './unheard.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
-/** After this time the decision no longer waits for unheard members, unless the split has become unstable before. */
+/** Maximum time a decision waits for lagging members. The instability limit may end the wait sooner. */
 const UNHEARD_WAIT_MS_MAX = 30_000
 
 export interface ResolverPorts {
   /** Required by lease-majority. */
   readonly lease?: LeasePort
-  /** This side has decided to go down: called once per split. */
+  /** Called once per partition if this side decides to go down. */
   onQuorumLost?(): void
-  /** All members are reachable again after that: called once. */
+  /** Called once when all members are reachable again after `onQuorumLost`. */
   onQuorumRegained?(): void
 }
 
 export interface ResolverCounters extends LeaseCounters {
   /** Decisions returned, each with at least one member to down. */
   decisions: number
-  /** Decisions because a split stayed unstable for too long. */
+  /** Decisions made because a partition stayed unstable for too long. */
   unstableDecisions: number
   /** Members in the returned decisions. */
   membersDowned: number
   /** How often a deadline was restarted. */
   deadlineRestarts: number
-  /** Decisions dropped while waiting for the lease, because the split changed or this node may no longer act. */
+  /** Decisions dropped while waiting for the lease, because the partition changed or this node may no longer act. */
   leaseWaitsDropped: number
   /** Ticks on which a due decision waited for a member that had not replied yet. */
   waitsForUnheard: number
@@ -53,7 +53,7 @@ interface LeaseWait {
   readonly decision: Decision
   readonly dueAtMs: number
   isRequested: boolean
-  /** The births of all members when the decision was made. */
+  /** The generation of each member when the decision was made. */
   readonly births: ReadonlyMap<string, number>
 }
 
@@ -92,7 +92,7 @@ export class SplitBrainResolver {
     this.checkLease(settings)
   }
 
-  /** Takes effect at once. Deadlines still count from the same changes, and a held lease is kept as planned. */
+  /** Applies immediately. Deadlines keep their start times, and a held lease is kept as planned. */
   configure(settings: SplitBrainSettings): void {
     this.checkLease(settings)
     this.settings = settings
@@ -101,8 +101,8 @@ export class SplitBrainResolver {
   }
 
   /**
-   * Call this about once a second, with `shouldAct` on the leader of the reachable side. Returns the members to down;
-   * undefined if there is nothing to do, now or on this node.
+   * Call about once a second, with `shouldAct` set on the leader of the reachable side. Returns the members to down, or
+   * undefined if this node has nothing to do.
    */
   onTick(view: PartitionView, nowMs: number, shouldAct: boolean): Decision | undefined {
     if (this.watch.onView(view, nowMs, this.settings)) this.counters.deadlineRestarts++
@@ -120,7 +120,7 @@ export class SplitBrainResolver {
     return decision
   }
 
-  /** True while no member is unreachable, and once a split was unchanged for long enough. */
+  /** True if all members are reachable or the partition has been unchanged for long enough. */
   isStable(nowMs: number): boolean {
     return !this.watch.isSplit || this.watch.isDue(nowMs, this.settings)
   }
@@ -200,7 +200,7 @@ export class SplitBrainResolver {
     return this.hand(view, stillThere(wait.decision.lease!.denied, view, wait.births), nowMs)
   }
 
-  /** The holder is one life of a node, so that its next life is another holder. */
+  /** The holder id includes the generation, so a restarted node is a different holder. */
   private requestLease(wait: LeaseWait, self: ViewedMember, nowMs: number): void {
     wait.isRequested = true
     this.lease!.request(`${self.id}/${self.birth}`, nowMs, this.settings.leaseTtlMs)
@@ -257,7 +257,7 @@ function losesQuorum(decision: Decision, selfId: string, settings: SplitBrainSet
   return settings.compat === 'atomr' ? decision.action === 'down-self' : decision.ids.at(-1) === selfId
 }
 
-/** Drops members that were removed, downed or reborn since the decision was made. */
+/** Drops members that were removed, downed or restarted since the decision was made. */
 function stillThere(decision: Decision, view: PartitionView, births: ReadonlyMap<string, number>): Decision {
   const present = new Set<string>()
   for (const member of view.members) {
@@ -290,22 +290,22 @@ interface Holding {
   readonly ttlMs: number
   endsMs: number
   renewAtMs: number
-  /** Lives that were downed under this lease and are still members, by id. */
+  /** Generation, by id, of each member downed under this lease and not yet removed. */
   awaited: Map<string, number>
   releaseAfterMs: number
-  /** Set once all of these lives are removed. */
+  /** Set once `awaited` is empty. */
   releaseAtMs: number | undefined
 }
 
-/** A lease is renewed after this part of its TTL: two renewals may fail. */
+/** Renew after this fraction of the TTL, which leaves time for two attempts before it expires. */
 const RENEW_PART = 1 / 3
 
 /**
- * Requests, renews and releases the lease for one node.
+ * Acquires, renews and releases the lease for one node.
  *
- * A grant is valid from the time of the request until its TTL ends, by this node's own clock. So neither a late reply nor a
- * long sleep makes two holders. If a grant arrives after this node stopped waiting, it is released at once. The lease is
- * kept until the downed members are removed, and some time longer, because the other side may still be about to request it.
+ * The TTL is measured on the local clock from when the request was sent, so neither a late reply nor a long stall can
+ * produce two holders. A grant that arrives after this node stopped waiting is released immediately. The lease is held
+ * until some time after the downed members are removed, because the other side may still be about to request it.
  */
 class LeaseHolder {
   private readonly port: LeasePort
@@ -336,7 +336,7 @@ class LeaseHolder {
     })
   }
 
-  /** The result of the request; any result but `waiting` ends it. */
+  /** Polls the pending request. Any result other than `waiting` completes it. */
   outcome(nowMs: number, answerMsMax: number): LeaseOutcome {
     const { question } = this
     if (question === undefined) throw new Error('the lease has not been requested')
@@ -366,12 +366,12 @@ class LeaseHolder {
     return 'held'
   }
 
-  /** Stops waiting for the reply: a grant that still arrives is released at once. */
+  /** Stops waiting for the reply. A grant that arrives later is released immediately. */
   forgetQuestion(): void {
     this.question = undefined
   }
 
-  /** Keeps the lease until these lives (births by id) are no longer members, and `releaseAfterMs` longer. */
+  /** Holds the lease until `releaseAfterMs` after all of these generations (keyed by id) have been removed. */
   keepFor(lives: ReadonlyMap<string, number>, releaseAfterMs: number): void {
     if (this.holding === undefined) throw new Error('the lease is not held')
     for (const [id, birth] of lives) this.holding.awaited.set(id, birth)

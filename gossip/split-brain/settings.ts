@@ -1,6 +1,6 @@
 /**
- * Split-brain settings [Data]: one flat, validated record for all strategies. strategies.ts says which strategy reads which
- * setting; config.ts parses the operator's options.
+ * Validated split-brain resolver settings, as one flat record for all strategies. strategies.ts lists the settings each
+ * strategy uses, and config.ts parses them.
  */
 
 export type StrategyName =
@@ -19,11 +19,11 @@ export type RuleBook = 'pekko' | 'atomr'
 export interface SplitBrainSettings {
   readonly strategy: StrategyName
   readonly compat: RuleBook
-  /** How long membership and reachability must be unchanged before a decision; undefined: depends on the size of the mesh. */
+  /** How long membership and reachability must be unchanged before a decision. If undefined, derived from the mesh size. */
   readonly stableAfterMs: number | undefined
-  /** How long beyond `stableAfterMs` a partition may be unstable before all members go down; 0: for ever. */
+  /** How long beyond `stableAfterMs` a partition may be unstable before all members go down. 0 means no limit. */
   readonly downAllWhenUnstableMs: number | 'derived'
-  /** Only members with this role are counted; undefined: all. Pekko's rules only. */
+  /** If set, only members with this role are counted. Pekko's rules only. */
   readonly role: string | undefined
   /** static-quorum: the minimum number of members of a surviving side. */
   readonly quorumSize: number
@@ -33,7 +33,7 @@ export interface SplitBrainSettings {
   readonly referee: string
   /** keep-referee: a referee's side smaller than this goes down as well. */
   readonly downAllIfLessThan: number
-  /** role-weighted-quorum: the weight of each role; a member weighs as much as its heaviest role, or nothing. */
+  /** role-weighted-quorum: the weight of each role. A member has the highest weight among its roles, or 0. */
   readonly roleWeights: ReadonlyMap<string, number>
   /** role-weighted-quorum: the minimum weight of a surviving side. */
   readonly minWeight: number
@@ -45,7 +45,7 @@ export interface SplitBrainSettings {
   readonly leaseTtlMs: number
   /** lease-majority: a lease not granted within this time counts as denied. */
   readonly leaseAnswerMsMax: number
-  /** lease-majority under atomr's rules: the fixed result of a tie; undefined: the lease is really requested. */
+  /** lease-majority under atomr's rules: a fixed result for ties. If undefined, the lease is actually requested. */
   readonly isLeaseAcquired: boolean | undefined
 }
 
@@ -69,7 +69,7 @@ export const PEKKO_DEFAULTS: SplitBrainSettings = {
   isLeaseAcquired: undefined,
 }
 
-/** atomr's values: 20 s for any size, no limit for unstable splits, a quorum of one. */
+/** atomr's defaults: 20 s for any mesh size, no instability limit and a quorum of one. */
 export const ATOMR_DEFAULTS: SplitBrainSettings = {
   ...PEKKO_DEFAULTS,
   compat: 'atomr',

@@ -1,16 +1,17 @@
 /**
- * Stability [Machine]: measures how long a split was unchanged, and how long it has been unstable.
+ * Tracks how long a partition has been stable or unstable.
  *
- * If members decide while the membership still changes, each side may decide differently. So the deadline restarts whenever
- * a member becomes up, leaves, or changes its reachability (Pekko). A split that never becomes stable has a second, longer
- * deadline from its first change on. atomr only uses the time since the split was first seen.
+ * If the sides decide while membership is still changing, they may reach different decisions. As in Pekko, the deadline
+ * therefore restarts whenever a member becomes up, exits or changes reachability. A second, longer deadline, measured
+ * from the first change, covers partitions that never stabilize. atomr uses only the time since the partition was first
+ * seen.
  */
 import { memberDc } from '../datacenter.ts'
 import { isSplit } from './decide.ts'
 import type { SplitBrainSettings } from './settings.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
-/** The larger the mesh, the longer news takes to reach all members. */
+/** Gossip takes longer to reach all members of a larger mesh. */
 const STABLE_AFTER_BY_SIZE: readonly (readonly [countMax: number, stableAfterMs: number])[] = [
   [5, 7000],
   [10, 10_000],
@@ -37,18 +38,18 @@ export function unstableLimitFor(stableAfterMs: number, settings: SplitBrainSett
 export interface Deadlines {
   /** When the strategy decides, if nothing changes before; undefined while no member is unreachable. */
   readonly decidesAtMs: number | undefined
-  /** When all members go down, if the split is still unstable then. */
+  /** When all members go down if the partition is still unstable. */
   readonly downsAllAtMs: number | undefined
 }
 
 export class StabilityWatch {
-  /** Is a member that counts unreachable? */
+  /** True if any counted member is unreachable. */
   isSplit: boolean
   /** Number of members that count under these rules; it determines the deadline. */
   memberCount: number
   /** The last change that restarted the deadline. */
   changedMs: number
-  /** Start of the current split; undefined without a split. */
+  /** When the current partition began, if there is one. */
   splitSinceMs: number | undefined
   /** Changes of reachability since all members were last reachable. */
   restlessCount: number
@@ -72,7 +73,7 @@ export class StabilityWatch {
     this.hasLooked = false
   }
 
-  /** Free while the members array is the same as before. True if the deadline restarts. */
+  /** Returns true if the deadline restarts. No-op if the members array is unchanged. */
   onView(view: PartitionView, nowMs: number, settings: SplitBrainSettings): boolean {
     if (view.members === this.members) return false
     const isFirst = !this.hasLooked
@@ -86,13 +87,13 @@ export class StabilityWatch {
     return hasMoved
   }
 
-  /** A decision was made: its effects also need time to become stable. */
+  /** Restarts the deadline, because the effects of a decision also need time to stabilize. */
   onDecided(nowMs: number): void {
     this.changedMs = nowMs
     this.restlessCount = 0
   }
 
-  /** Other settings may count other members: evaluate the same members again. */
+  /** Forces reevaluation, because new settings may change which members count. */
   onSettings(): void {
     this.members = undefined
   }
@@ -110,7 +111,7 @@ export class StabilityWatch {
     return false
   }
 
-  /** Has the deadline of these rules passed? */
+  /** True if the decision deadline has passed. */
   isDue(nowMs: number, settings: SplitBrainSettings): boolean {
     const decidesAtMs = this.deadlines(settings).decidesAtMs
     return decidesAtMs !== undefined && nowMs >= decidesAtMs
@@ -166,7 +167,7 @@ export class StabilityWatch {
   }
 }
 
-/** Finds members in an older list: mostly at the same index, or one further if a member was removed. */
+/** Looks up members in the previous list. They are usually at the next index, or one further if a member was removed. */
 class FormerMembers {
   private readonly list: readonly ViewedMember[]
   private place: number

@@ -1,6 +1,6 @@
 /**
- * Strategies [Table]: the strategies, each under Pekko's and atomr's rules, and the table of their names and options. Parsing,
- * deciding and explaining use this table, so a new strategy is its functions and one row.
+ * Implements the split-brain strategies under both Pekko's and atomr's rules. Parsing, deciding and explaining are all
+ * driven by `STRATEGIES`, so a new strategy needs only its functions and an entry there.
  */
 
 import type { StateMember } from '../agreement/mesh-state.ts'
@@ -31,7 +31,7 @@ import {
 } from './partition.ts'
 import type { SplitBrainSettings, StrategyName } from './settings.ts'
 
-/** The names that operators write; config.ts defines their values. */
+/** Operator-facing option names. config.ts parses their values. */
 export type OptionName =
   | 'role'
   | 'quorum-size'
@@ -141,9 +141,9 @@ export function findStrategy(name: string): StrategyRow | undefined {
 /**
  * The side with more members survives.
  *
- * Both sides know the same members, so at most one side counts more reachable than unreachable ones. In a tie Pekko keeps
- * the side with the lowest address. It trusts its own majority only if it would still be one after a last act of the leader
- * that only the other side knows. With atomr a tie downs the whole mesh.
+ * Both sides know the same members, so at most one side counts more reachable than unreachable ones. In a tie, Pekko
+ * keeps the side with the lowest address. It trusts a majority only if it would still hold after a leader action that
+ * only the other side has seen. With atomr, a tie downs the whole mesh.
  */
 function keepMajority(partition: Partition): Outcome {
   if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
@@ -151,9 +151,9 @@ function keepMajority(partition: Partition): Outcome {
   if (counts.here + counts.there === 0) return downAll('no member counts for the decision')
   const known = majority(partition, counts, AS_KNOWN, AS_KNOWN)
   if (known.action !== 'down-unreachable') return known
-  // The other side may know a later act of the leader. So count again: the fewest possible members here against the most
-  // possible there. In a tie, joining members there count too: the one with the lowest address may be up by now and win the
-  // tie. (Pekko leaves them out. With a role that the leader does not have, two sides could then survive.)
+  // The other side may have seen a later leader action, so recount with the fewest possible members here and the most
+  // possible there. Its joining members also count for the tie-break, because the one with the lowest address may be up
+  // by now. (Pekko omits them, so both sides can survive if a role is configured that the leader does not have.)
   const worstCase = majority(partition, tally(partition, AT_LEAST, AT_MOST), AT_LEAST, AFTER_ACT)
   if (worstCase.action === 'down-unreachable') return known
   return downAll(`${known.reason}, but if members join or leave on the other side now, ${worstCase.reason}`)
@@ -186,11 +186,11 @@ function keepMajorityAtomr(sides: AtomrSides): Outcome {
 }
 
 /**
- * The side that gets the lease survives, and the smaller side requests it later.
+ * The side that acquires the lease survives.
  *
- * A register outside the mesh decides, so one side survives even if the mesh splits into halves or thirds. The delay lets
- * the larger side win if it can reach the register. A side whose request is denied downs itself instead. atomr uses the
- * lease only to break a tie: it never keeps a minority alive.
+ * An external lease decides, so one side survives even if the mesh is partitioned into halves or thirds. The smaller
+ * side delays its request, which lets the larger side win if it can reach the lease service. A side that is denied the
+ * lease downs itself. atomr uses the lease only to break ties and never keeps a minority alive.
  */
 function leaseMajority(partition: Partition, settings: SplitBrainSettings): Outcome {
   if (hasIndirectlyConnected(partition)) {
@@ -247,11 +247,11 @@ function staticQuorumAtomr(sides: AtomrSides, settings: SplitBrainSettings): Out
 }
 
 /**
- * A side with enough weight survives.
+ * A side with enough total weight survives.
  *
- * A quorum by weight instead of by number. A member weighs as much as its heaviest role, or nothing. Pekko has no such
- * strategy: under its rules members are counted as in static-quorum, with the same check that no two sides can reach the
- * weight. atomr weighs members that are up, without this check.
+ * A member has the highest weight among its roles, or 0. Pekko has no such strategy, so under its rules members are
+ * counted as in static-quorum, with the same check that two sides cannot both qualify. atomr sums the up members,
+ * without that check.
  */
 function roleWeightedQuorum(partition: Partition, settings: SplitBrainSettings): Outcome {
   const { roleWeights, minWeight } = settings
@@ -306,8 +306,8 @@ function keepOldest(partition: Partition, settings: SplitBrainSettings): Outcome
   if (oldest === undefined) return downAll('no member counts for the decision')
   const known = sideOfOldest(partition, oldest, tally(partition, AS_KNOWN), downIfAlone)
   if (known.action !== 'down-unreachable') return known
-  // The other side may know a later act of the leader: there a leaving oldest may be exiting already, and joining members
-  // may change whether the oldest is alone.
+  // The other side may have seen a later leader action: a leaving oldest member may already be exiting there, and
+  // joining members may change whether the oldest is alone.
   const heir = firstMember(partition, compareByAge, AT_LEAST)
   if (heir === undefined) return downAll(`${known.reason}, but all counted members are leaving`)
   const counts = tally(partition, { countsJoining: downIfAlone, countsLeaving: false })
@@ -354,11 +354,11 @@ function lowestUpNumber(members: readonly StateMember[]): number | undefined {
 }
 
 /**
- * The side that reaches one named member survives.
+ * The side that can reach the referee, a designated member, survives.
  *
- * An address belongs to one member, so only one side has the referee; without it no side survives. The referee's side also
- * goes down if it is too small. Akka.NET has this strategy and Pekko has not. Under Pekko's rules members are counted as in
- * Pekko, so a referee that is still joining does not count.
+ * An address belongs to one member, so at most one side has the referee, and no side survives without it. The referee's
+ * side also goes down if it is too small. This strategy comes from Akka.NET and is not in Pekko. Under Pekko's counting
+ * rules, a referee that is still joining does not count.
  */
 function keepReferee(partition: Partition, settings: SplitBrainSettings): Outcome {
   if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
@@ -391,8 +391,8 @@ function tooFew(here: number, needed: number): string {
 }
 
 /**
- * Any split downs the whole mesh, for users who prefer a full restart to any risk of two surviving sides. Pekko's and atomr's
- * rules are the same here.
+ * Any partition downs the whole mesh, for users who prefer a full restart to any risk of split brain. Pekko and atomr
+ * behave the same here.
  */
 function downEveryone(partition: Partition): Outcome {
   return partition.unreachable.size === 0
@@ -406,7 +406,7 @@ function downEveryoneAtomr(sides: AtomrSides): Outcome {
     : downAll('a member is unreachable')
 }
 
-/** No member is ever downed and both sides go on; an operator or another system handles splits. */
+/** Never downs a member, so both sides keep running. An operator or external system must resolve partitions. */
 function leaveAsItIs(): Outcome {
   return stay('no strategy is set')
 }

@@ -1,10 +1,11 @@
 /**
- * Unheard members [Rule]: members that seem reachable but have not seen the current version, and whether a decision depends
- * on them.
+ * Finds lagging members, which appear reachable but have not seen the current version, and checks whether a decision
+ * depends on them.
  *
- * A member counts as reachable until an observer reports otherwise, and behind a partition some members are reported later
- * than others. But a new version reaches all members within a second or two. So a member that has not seen it when a
- * decision is due may really be on the other side. The decision waits for such members only if they change it.
+ * A member counts as reachable until an observer reports otherwise, and some members behind a partition are reported
+ * later than others. A new version normally reaches all members within a second or two, so a member that has not seen
+ * it when a decision is due may actually be on the other side. The decision waits for such members only if they could
+ * change it.
  */
 import { mustHaveSeen } from '../agreement/convergence.ts'
 import { partitionByDc } from '../datacenter.ts'
@@ -22,7 +23,7 @@ export function unheardIn(view: PartitionView, self: ViewedMember): string[] {
   return unheard
 }
 
-/** Would the decision differ if the unheard members were unreachable? */
+/** True if the decision would differ if the lagging members were unreachable. */
 export function hangsOnUnheard(
   view: PartitionView,
   self: ViewedMember,

@@ -1,10 +1,10 @@
 /**
- * View [Rule + machine]: the mesh as one node sees it for a decision: the members, and which of them are unreachable.
+ * Builds the input to a split-brain decision: the members and their reachability.
  *
- * A view is made from the agreed state and not from this node's own liveness beliefs, so that all nodes of a side decide
- * from the same facts. A node is always reachable for itself. Records of downed observers are ignored, and with Pekko also
- * those between data centres; atomr accepts every record. A member that has not changed is the same object in the next
- * view.
+ * The view is derived from the agreed state rather than local liveness, so all nodes on a side decide from the same
+ * data. Under Pekko's rules, a node always considers itself reachable, and records from downed observers or across data
+ * centers are ignored. atomr accepts every record. Unchanged reachable members keep their object identity between
+ * views.
  */
 import type { MeshState, ReachabilityRecord, StateMember } from '../agreement/mesh-state.ts'
 import { memberDc } from '../datacenter.ts'
@@ -71,7 +71,7 @@ function isOtherDc(record: ReachabilityRecord, state: MeshState): boolean {
   return memberDc(state.members.get(record.observerId)!) !== memberDc(state.members.get(record.subjectId)!)
 }
 
-/** Makes one view per state: while only `seen` changes, members and records stay the same arrays. */
+/** Caches the latest view. If only `seen` changes, the `members` and `records` arrays are reused. */
 export class ViewTaker {
   private readonly selfId: string
   private book: RuleBook

@@ -1,9 +1,8 @@
 /**
- * Broadcasts [Machine]: the queue of rumours; each is sent a limited number of times, then dropped (SWIM 4.1).
+ * The SWIM broadcast queue. Each rumor (gossip update) is sent a limited number of times and then dropped (SWIM 4.1).
  *
- * The rumour sent least often goes first, so that repetitions do not delay news. Only the newest rumour about each member
- * is kept, so the queue is never longer than the member list. Rumours are grouped by the number of transmissions, so taking
- * needs no sorting.
+ * The least-transmitted rumors go first, so retransmissions do not delay new ones. Only the newest rumor about each
+ * member is kept, which bounds the queue by the member count. Rumors are bucketed by transmit count to avoid sorting.
  */
 import type { Message } from '../messages.ts'
 import { bytesOf } from './messages.ts'
@@ -15,9 +14,9 @@ interface Broadcast {
   transmits: number
 }
 
-/** No broadcast is shorter, so with less room left the search ends. */
+/** Size of the smallest broadcast. The search stops when less space remains. */
 const BYTES_MIN = 9
-/** After this many rumours that do not fit, a datagram counts as full. */
+/** A datagram counts as full after this many rumors have failed to fit. */
 const MISSES_MAX = 8
 
 export const NO_MESSAGES: readonly Message[] = []
@@ -40,7 +39,10 @@ export class Broadcasts {
     return this.#bySubject.has(subjectId)
   }
 
-  /** Replaces an older rumour about the same subject. False if another rumour had to be dropped. */
+  /**
+   * Queues a rumor, replacing any about the same subject. Returns false if the queue was full and another rumor was
+   * dropped.
+   */
   add(subjectId: string, message: Message, countMax: number): boolean {
     this.drop(subjectId)
     const isFull = this.#bySubject.size >= countMax
@@ -59,7 +61,7 @@ export class Broadcasts {
     this.#tiers[broadcast.transmits]!.delete(broadcast)
   }
 
-  /** Takes the rumours that fit, fewest transmissions first; a rumour sent `transmitsMax` times is dropped. */
+  /** Returns the rumors that fit, least transmitted first. A rumor is dropped after `transmitsMax` transmissions. */
   take(bytesLeft: number, transmitsMax: number): readonly Message[] {
     if (this.#bySubject.size === 0) return NO_MESSAGES
     this.#choose(bytesLeft)

@@ -1,8 +1,8 @@
 /**
- * SWIM config [Table]: the settings of SWIM, with presets for a local network, a wide area network and one machine.
+ * SWIM settings, with memberlist's presets for a LAN, a WAN and a single machine.
  *
- * Each row holds the presets (memberlist's), the limits and the explanation of a setting, so that check and documentation
- * use one list. A config is a value: to change a setting at run time, pass a new config.
+ * Each spec holds a setting's presets, bounds and description, so validation and documentation share one source.
+ * Configs are immutable: pass a new one to change a setting at runtime.
  */
 import { CROSS_DC_DEFAULTS } from '../datacenter.ts'
 
@@ -223,7 +223,7 @@ export const LAN_CONFIG: SwimConfig = presetOf('lan')
 export const WAN_CONFIG: SwimConfig = presetOf('wan')
 export const LOCAL_CONFIG: SwimConfig = presetOf('local')
 
-/** Describes every invalid value of a config; empty if the config can be used. */
+/** Returns an error message for each invalid value. */
 export function problemsOf(config: SwimConfig): string[] {
   const problems: string[] = []
   for (const { name, min, max } of SWIM_CONFIG_ROWS) {

@@ -1,6 +1,5 @@
 /**
- * SWIM context [Data]: what all parts of one Swim share: the member list, the broadcasts, the ports, the config. Each part
- * gets this object and the parts it calls.
+ * State shared by all components of a Swim instance: the member list, broadcast queue, ports and config.
  */
 import type { RandomSource } from '../ports.ts'
 import type { Broadcasts } from './broadcasts.ts'
@@ -13,7 +12,7 @@ import type { Timers } from './timers.ts'
 import type { UdpPaths } from './udp-paths.ts'
 
 export interface SwimContext {
-  /** Replaced as a whole by `configure`: read it at each use. */
+  /** Replaced by `configure`, so do not cache it. */
   config: SwimConfig
   readonly members: Members
   readonly broadcasts: Broadcasts

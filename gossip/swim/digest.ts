@@ -1,10 +1,9 @@
 /**
- * Member digest [Rule]: a member list as 64 sums, so that two nodes find out that their lists are equal without sending
- * them.
+ * Summarizes a member list as 64 bucket sums, so that two nodes can compare lists without sending them.
  *
- * Each member that is not dead or left adds a hash of (id, birth, incarnation) to the sum of its bucket. Sums do not depend
- * on the order and are updated by adding and subtracting. Only the records of differing buckets are sent. Two different
- * buckets have equal sums once in four billion, until the next change.
+ * Each member that is not dead or left adds a hash of (id, birth, incarnation) to its bucket. The sums are
+ * order-independent and updated incrementally. Only the records of differing buckets are exchanged. A collision has a
+ * probability of about 1 in 4 billion and lasts only until the bucket's next change.
  */
 
 export const BUCKET_COUNT = 64

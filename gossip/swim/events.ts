@@ -1,35 +1,32 @@
 /**
- * SWIM events [Data]: what SWIM reports to its embedder, and what it counts.
+ * SWIM's event callbacks and metrics counters.
  *
- * An event is a changed belief about one member. It is emitted after the change, in the order of the changes, and a
- * listener may call Swim again at once. Counters are plain numbers for metrics.
+ * Each event reports a change in the local view of one member. Events are emitted in order, after the change has been
+ * applied, and listeners may call back into Swim.
  */
 import type { MemberRecord } from '../member.ts'
 
 /**
- * Why our own record changed: we refuted a rumour, updated it ourselves, or raised our birth above a life that peers still
- * remember.
+ * Why the local record changed: a rumor was refuted, the application updated it, or its generation was raised above one
+ * that peers still remember.
  */
 export type SelfChange = 'refuted' | 'updated' | 'reborn'
 
 export interface SwimEvents {
-  /** A new member, or one that is back in a new life after it had left: called once for each. */
+  /** Called once when a new member joins, or a member that left returns as a new generation. */
   onJoined(record: MemberRecord): void
-  /**
-   * Alive again after suspicion or death, or in a new life (a higher birth) although the end of the former one was not
-   * seen.
-   */
+  /** Called when a suspect or dead member is alive again, or when a member restarted before its failure was detected. */
   onAlive(record: MemberRecord): void
   onSuspect(record: MemberRecord, accuserId: string): void
   onDead(record: MemberRecord): void
   onLeft(record: MemberRecord): void
-  /** The address, the roles or the meta data of a living member changed. */
+  /** The address, roles or metadata of a live member changed. */
   onUpdated(record: MemberRecord, former: MemberRecord): void
-  /** Forgotten after `evictAfterMs`; not called for `evict()`. */
+  /** The member was evicted after `evictAfterMs`. Not called for `evict()`. */
   onEvicted(record: MemberRecord): void
   onUdpBlocked(id: string): void
   onUdpRestored(id: string): void
-  /** Another process uses our id and has precedence: this process should end or take another id. */
+  /** Another process uses our id and has precedence. This process should exit or use another id. */
   onIdConflict(record: MemberRecord): void
   onSelfChanged(record: MemberRecord, former: MemberRecord, why: SelfChange): void
   /** The leave message was sent as often as needed, or there is no member that could receive it. */
@@ -48,16 +45,16 @@ export class SwimCounters {
   /** Probes answered through a relay, and probes answered by stream only. */
   probesSavedByRelay = 0
   probesSavedByStream = 0
-  /** Pings for another member: the address now belongs to this node. */
+  /** Pings meant for a member that previously had this node's address. */
   pingsMisdirected = 0
   relaysServed = 0
   relaysRefused = 0
   suspicions = 0
   confirmations = 0
-  /** Suspicions sent to the suspect once more before they expire. */
+  /** Reminders sent to suspects shortly before their suspicion expires. */
   lastCalls = 0
   deaths = 0
-  /** Times we raised our incarnation against a rumour; and stale rumours, answered with our current record. */
+  /** Rumors refuted by raising our incarnation, and stale rumors answered with our current record. */
   refutations = 0
   rumoursStale = 0
   /** Accusations sent to members believed dead, so that they can refute them. */

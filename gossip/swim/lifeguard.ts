@@ -1,10 +1,10 @@
 /**
- * Lifeguard [Rule]: the formulas of SWIM and Lifeguard: suspicion times, retransmissions and the health score.
+ * The SWIM and Lifeguard formulas for suspicion timeouts, retransmit limits and the local health score.
  *
- * Every formula is a pure function of the number of members, so that memberlist's own tables of values serve as tests.
+ * The formulas are pure functions, so they can be tested against memberlist's test vectors.
  */
 
-/** Lifeguard 4.2: the shortest time of a suspicion, when enough members confirm it. */
+/** Lifeguard 4.2: the minimum suspicion timeout, reached when enough members confirm. */
 export function suspicionMinMs(mult: number, memberCount: number, probeIntervalMs: number): number {
   return Math.floor(mult * Math.max(1, Math.log10(Math.max(1, memberCount))) * probeIntervalMs)
 }
@@ -15,7 +15,7 @@ export function confirmationsWanted(mult: number, memberCount: number): number {
   return memberCount - 2 < wanted ? 0 : wanted
 }
 
-/** The total time of a suspicion with `count` of the `wanted` confirmations: falls from max to min. */
+/** The suspicion timeout after `count` of `wanted` confirmations. Decreases logarithmically from `maxMs` to `minMs`. */
 export function suspicionMs(count: number, wanted: number, minMs: number, maxMs: number): number {
   if (wanted < 1) return minMs
   const share = Math.log(count + 1) / Math.log(wanted + 1)
@@ -35,7 +35,7 @@ export function pushPullScale(memberCount: number): number {
   return Math.ceil(Math.log2(memberCount) - Math.log2(PUSH_PULL_SCALE_FROM)) + 1
 }
 
-/** A relay sends its nack before the requester's own deadline, the way back included (Lifeguard 4.1). */
+/** A relay sends its nack early enough to arrive before the requester's deadline (Lifeguard 4.1). */
 const NACK_SHARE = 0.8
 
 export function nackAfterMs(pingTimeoutMs: number): number {
@@ -50,10 +50,10 @@ export function failedProbeDelta(relayCount: number, nacksReceived: number): num
   return relayCount === 0 ? 1 : relayCount - nacksReceived
 }
 
-/** Limit for one lag: the score falls by only one per answered probe, so a high score would slow this node down for long. */
+/** Cap on the penalty for one lag event. The score drops by only one per successful probe, so a high score would linger. */
 const LAG_DELTA_MAX = 2
 
-/** One point per half ping timeout during which this process did not run: acks in that time are late by our own fault. */
+/** One point per half ping timeout that this process was stalled, since acks were delayed locally during that time. */
 export function lagDelta(lagMs: number, pingTimeoutMs: number): number {
   return Math.min(LAG_DELTA_MAX, Math.floor(Math.max(0, lagMs) / (pingTimeoutMs / 2)))
 }

@@ -1,10 +1,10 @@
 /**
- * Local member [Machine]: this node's own record, which only this node may raise.
+ * Manages the local node's member record, whose generation and incarnation only this node may increase.
  *
- * A rumour that we are suspect or dead is refuted with a higher incarnation, and a memory of a later life of ours with a
- * higher birth. The refutation is broadcast, and also sent directly to the sender of the rumour. Two processes with one id
- * must not outbid each other for ever: the higher birth wins, at equal births the lower address. The other process stops
- * announcing itself and informs its embedder.
+ * A rumor that we are suspect or dead is refuted with a higher incarnation. If a peer remembers a later generation of
+ * this node, we move to a higher one. The refutation is broadcast and also sent directly to the rumor's sender. Two
+ * processes with the same id must not outbid each other forever, so the higher generation wins, then the lower address.
+ * The loser stops announcing itself and notifies the application.
  */
 import { compareAddresses, type MemberRecord } from '../member.ts'
 import { answer, type Sender } from '../messages.ts'
@@ -13,7 +13,7 @@ import type { SelfChange } from './events.ts'
 import { aliveOf, deadOf } from './messages.ts'
 import { BIRTH_MAX, INCARNATION_MAX, isJump } from './precedence.ts'
 
-/** What a member may change in its record while it lives. */
+/** The record fields that a member may change at runtime. */
 export type SelfUpdate = Partial<Pick<MemberRecord, 'roles' | 'meta' | 'address'>>
 
 export class LocalMember {
@@ -47,13 +47,16 @@ export class LocalMember {
     this.#broadcast(deadOf(this.record, this.record.id))
   }
 
-  /** Other members suspect this process after it has paused, so it refutes that before a rumour arrives. */
+  /** Refutes preemptively, because peers probably suspected this process while it was stalled. */
   refuteAfterPause(): void {
     if (this.isLeaving || this.isSuperseded) return
     this.#refute(this.record.incarnation)
   }
 
-  /** A peer knows us under a birth that is not below ours: our wall clock went back between two lives. */
+  /**
+   * Called when a peer remembers a later generation of this node, because the wall clock moved backward across a
+   * restart.
+   */
   raiseBirthAbove(birth: number): void {
     if (this.isLeaving) return
     if (birth >= BIRTH_MAX) {
@@ -65,12 +68,12 @@ export class LocalMember {
     this.#change({ ...this.record, birth: birth + 1, incarnation: 0 }, 'reborn')
   }
 
-  /** A peer says that we are suspect or dead. The sender gets a direct reply. */
+  /** Handles a rumor that we are suspect or dead, and replies directly to its sender. */
   onAccused(isSuspicion: boolean, birth: number, incarnation: number, sender: Sender | undefined): void {
     if (this.isLeaving) return
     const { counters, messenger } = this.#context
     const { record } = this
-    // A suspect with a later birth may be a rival that still lives; only its death would free the id.
+    // A suspect with a later generation may be a live process using our id. Only its death frees the id.
     if (birth > record.birth && isSuspicion) return
     if (isJump(birth, incarnation, this.#context.members.self)) {
       counters.jumpsRefused++
@@ -98,7 +101,7 @@ export class LocalMember {
     }
   }
 
-  /** A packet under our id from another address: our record tells its sender which process has precedence. */
+  /** Handles a packet with our id from another address. Replies with our record so the sender can determine precedence. */
   onDuplicateId(sender: Sender): void {
     this.#context.counters.idConflicts++
     if (this.isSuperseded || this.isLeaving) return
@@ -129,7 +132,7 @@ export class LocalMember {
     this.#change({ ...this.record, ...this.#lifeAbove(incarnation) }, 'refuted')
   }
 
-  /** The next higher (birth, incarnation). Incarnations have 32 bits on the wire; after the last one a new life begins. */
+  /** Returns the next (birth, incarnation). Incarnations are 32 bits on the wire, and overflow starts a new generation. */
   #lifeAbove(incarnation: number): { birth: number; incarnation: number } {
     const { birth } = this.record
     return incarnation < INCARNATION_MAX

@@ -1,8 +1,8 @@
 /**
- * Members [Machine]: the member list with the liveness of each member, the probe order and the digest of the list.
+ * The SWIM member list, with each member's liveness, the probe order and the list's digest.
  *
- * SWIM 4.3: the other members stand in a shuffled array that is walked from end to end, so each is probed once per round.
- * New members are inserted at a random place. Random picks are draws from this array, without a walk through the whole
+ * As in SWIM 4.3, peers are kept in a shuffled array that is traversed in order, so each is probed once per round. New
+ * members are inserted at a random position. Random selection samples the same array, which avoids scanning the whole
  * list.
  */
 import type { Liveness, MemberRecord } from '../member.ts'
@@ -13,7 +13,7 @@ import { isGone } from './precedence.ts'
 export interface MemberView {
   readonly record: MemberRecord
   readonly liveness: Liveness
-  /** When we last heard from the member itself, and when its liveness last changed; monotonic time. */
+  /** Monotonic times of the last message from the member and of its last liveness change. */
   readonly heardMs: number
   readonly changedMs: number
 }
@@ -29,7 +29,7 @@ export class Member implements MemberView {
   beatMs = Number.NEGATIVE_INFINITY
   /** When it was last probed. */
   probedMs = Number.NEGATIVE_INFINITY
-  /** Its index in the probe order; -1: this node. */
+  /** Index in the probe order, or -1 for the local node. */
   place: number
 
   constructor(record: MemberRecord, place: number, nowMs: number) {
@@ -40,10 +40,10 @@ export class Member implements MemberView {
   }
 }
 
-/** Random draws per wanted member before the array is walked instead; and the limit for that walk. */
+/** Random draws per requested member before falling back to a linear scan, and the maximum length of that scan. */
 const DRAWS_PER_PICK = 4
 const WALK_STEPS_MAX = 64
-/** Members that left and are skipped in search of a dead one. */
+/** Maximum number of `left` members to skip when looking for a dead one. */
 const SKIPS_MAX = 8
 
 export class Members {
@@ -126,7 +126,7 @@ export class Members {
     return undefined
   }
 
-  /** Dead members take turns; a member that left is not contacted again. */
+  /** Returns dead members in round-robin order. Members that left are not contacted again. */
   nextDead(): Member | undefined {
     let skips = 0
     for (const member of this.#gone) {
@@ -138,7 +138,7 @@ export class Members {
     return undefined
   }
 
-  /** Up to `count` different random members among those accepted; fewer if accepted members are rare. */
+  /** Returns up to `count` distinct random members that match `accepts`. May return fewer if matches are rare. */
   pick(count: number, accepts: (member: Member) => boolean): Member[] {
     const picked: Member[] = []
     const length = this.#line.length

@@ -1,9 +1,8 @@
 /**
- * SWIM messages [Data + table]: kinds 1 to 9, each as a labelled tuple, its row of field checks, and a constructor where
- * useful.
+ * Defines the SWIM messages (kinds 1 to 9): tuple types, field validators and constructors.
  *
- * The sender is named in the packet and not in the message, so no node can speak for another one, except through gossip.
- * `dead` with the subject as its own accuser means that the member left.
+ * The sender is identified by the packet rather than the message, so a node can make claims for another only through
+ * gossip. A `dead` message whose accuser is its subject means that the member left.
  */
 import type { MemberRecord } from '../member.ts'
 import {
@@ -35,19 +34,22 @@ export const DEAD = 7
 export const SYNC = 8
 export const PUSH_PULL = 9
 
-/** The birth is the one the sender knows: a restarted target replies with its new one. */
+/** `targetBirth` is the generation known to the sender. A restarted target replies with its new one. */
 export type Ping = readonly [kind: typeof PING, sequence: number, targetId: string, targetBirth: number]
 export type Ack = readonly [kind: typeof ACK, sequence: number]
-/** SWIM's ping-req: ping the target for me and forward its ack under my sequence. */
+/** SWIM's ping-req: asks the receiver to ping the target and forward the ack with this sequence number. */
 export type Relay = readonly [kind: typeof RELAY, sequence: number, targetId: string]
-/** From a relay: the target does not reply to me either. */
+/** Sent by a relay that got no reply from the target either. */
 export type Nack = readonly [kind: typeof NACK, sequence: number]
 export type Alive = readonly [kind: typeof ALIVE, ...RecordFields]
 export type Suspect = readonly [kind: typeof SUSPECT, ...AccusationFields]
 export type Dead = readonly [kind: typeof DEAD, ...AccusationFields]
-/** The sums of the digest. A joining node knows no member yet, so the records it receives are not news to others. */
+/**
+ * Carries the digest's bucket sums. A joining node knows no members yet, so it need not rebroadcast the records it
+ * receives.
+ */
 export type Sync = readonly [kind: typeof SYNC, isJoin: boolean, sums: readonly number[]]
-/** All records of the listed buckets; as a reply to that (`isReply`), the records that the other node lacks. */
+/** Carries all records of the listed buckets or, with `isReply`, the records that the other node is missing. */
 export type PushPull = readonly [
   kind: typeof PUSH_PULL,
   isReply: boolean,
@@ -74,7 +76,7 @@ export interface PackingMessenger extends Messenger {
   sendPacked(to: string, messages: readonly Message[]): void
 }
 
-/** No honest node sends more records in one push/pull. */
+/** A correct node never sends more records in one push/pull. */
 const ENTRIES_MAX = 65_536
 
 const isBirth: FieldCheck = (value) => isCount(value) && (value as number) <= BIRTH_MAX
@@ -121,7 +123,7 @@ export function deadOf(record: MemberRecord, accuserId: string): Dead {
   return [DEAD, record.id, record.birth, record.incarnation, accuserId]
 }
 
-/** The MessagePack size of a value, never too small: typed arrays may be estimated a few bytes too large. */
+/** An upper bound on the MessagePack size of a value. Typed arrays may be overestimated by a few bytes. */
 export function bytesOf(value: unknown): number {
   if (typeof value === 'string') return value.length + (value.length < 32 ? 1 : value.length < 256 ? 2 : 3)
   if (typeof value === 'number') {

@@ -1,22 +1,22 @@
 /**
- * Precedence [Rule]: which of two messages about one member wins (SWIM 4.2).
+ * Decides which of two updates about a member takes precedence (SWIM 4.2).
  *
- * The higher (birth, incarnation) is newer. At equal pairs the worse liveness wins, since only the member itself can refute
- * it, with a higher incarnation. This is a total order, so members that received the same messages have the same belief.
+ * The higher (birth, incarnation) is newer. On a tie the worse liveness wins, since only the member itself can refute
+ * it, by raising its incarnation. This is a total order, so members that receive the same updates reach the same view.
  */
 import type { Liveness } from '../member.ts'
 
-/** Numbers on the wire. At equal pairs the higher wins: suspect over alive, dead over both, left over all. */
+/** Also the wire encoding. For equal (birth, incarnation), the higher rank wins. */
 export const LIVENESS_RANK: Readonly<Record<Liveness, number>> = { alive: 0, suspect: 1, dead: 2, left: 3 }
 export const LIVENESS_BY_RANK: readonly Liveness[] = ['alive', 'suspect', 'dead', 'left']
 
-/** An honest member does not refute this often between two messages: a larger jump is a forgery. */
+/** A correct member never refutes this many times between two messages, so a larger jump is treated as forged. */
 export const INCARNATION_JUMP_MAX = 2 ** 20
 
 /** 32 bits on the wire. */
 export const INCARNATION_MAX = 0xffffffff
 
-/** Births stay below this, so that a restart can always use a higher one. */
+/** Upper bound on generation numbers, so that a restart can always use a higher one. */
 export const BIRTH_MAX = 2 ** 52
 
 export interface Belief {
@@ -28,16 +28,16 @@ export function isGone(liveness: Liveness): boolean {
   return liveness === 'dead' || liveness === 'left'
 }
 
-/** Does this liveness at (birth, incarnation) replace the current belief? */
+/** True if `liveness` at (birth, incarnation) overrides the known state. */
 export function supersedes(liveness: Liveness, birth: number, incarnation: number, known: Belief): boolean {
   const order = birth - known.record.birth || incarnation - known.record.incarnation
   if (order < 0) return false
   if (order === 0) return LIVENESS_RANK[liveness] > LIVENESS_RANK[known.liveness]
-  // A newer suspicion does not bring back a dead member: its refutation will, or a second death confirms the first.
+  // A newer suspicion does not revive a dead member. Either a refutation or another dead message will follow.
   return liveness !== 'suspect' || !isGone(known.liveness)
 }
 
-/** An incarnation too far ahead within one life is a forgery. */
+/** True if the incarnation is implausibly far ahead within the same generation, which indicates forgery. */
 export function isJump(birth: number, incarnation: number, known: Belief): boolean {
   return birth === known.record.birth && incarnation - known.record.incarnation > INCARNATION_JUMP_MAX
 }

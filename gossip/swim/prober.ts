@@ -1,10 +1,10 @@
 /**
- * Prober [Machine]: the failure detector: probes one member after the other, and suspects a member that does not reply in
- * any way.
+ * The SWIM failure detector. Probes members in turn and suspects any that does not reply over any path.
  *
- * SWIM 3.1 with Lifeguard: first a ping; after the ping timeout, relays and a ping by stream in parallel; at the end of the
- * interval, stretched by our health score at the start, the result. A suspect gets the suspicion together with the ping, so
- * that it can refute at once (buddy system). Members not reachable by datagram are pinged by stream first.
+ * Follows SWIM 3.1 with Lifeguard. A probe starts with a direct ping. After the ping timeout, indirect pings through
+ * relays and a stream ping are sent in parallel. The probe fails at the end of the interval, scaled by the local health
+ * score at its start. A suspect receives the suspicion along with the ping so that it can refute immediately (buddy
+ * system). Members unreachable by datagram are pinged by stream first.
  */
 import { isSameDc } from '../datacenter.ts'
 import type { MemberRecord } from '../member.ts'
@@ -50,8 +50,8 @@ export class Prober {
   }
 
   /**
-   * Members of other data centres are probed less often, because their own data centre monitors them. So are members whose
-   * heartbeats arrive: a probe would only add that datagrams reach the member, too.
+   * Members of other data centers are probed less often, because their own data center monitors them. So are members
+   * whose heartbeats are arriving, where a probe would only confirm the outbound path.
    */
   #isDue(member: Member): boolean {
     const { config, members, timers } = this.#context
@@ -65,8 +65,8 @@ export class Prober {
   }
 
   /**
-   * Heartbeats do not replace the probe of a suspect, which has to learn of the suspicion. They do not replace probes
-   * either while our own health score is bad: the replies show if we are healthy again.
+   * Heartbeats do not replace probes for a suspect, which must learn of the suspicion, or while the local health score
+   * is degraded, because acks are what restores it.
    */
   #isBeating({ beatMs, liveness, record }: Member): boolean {
     const { awareness, config, timers, udpPaths } = this.#context
@@ -74,7 +74,7 @@ export class Prober {
     return timers.nowMs() - beatMs < BEAT_INTERVALS_MAX * config.probeIntervalMs
   }
 
-  /** There is a reason to probe this member now; at most once per interval. */
+  /** Probes a member out of turn, at most once per interval. */
   onUnconfirmed(id: string): void {
     const member = this.#context.members.get(id)
     if (member === undefined || member.place < 0 || isGone(member.liveness) || this.#lookedAt.has(id)) return
@@ -101,7 +101,7 @@ export class Prober {
     if (this.#probes.get(sequence)?.onNack(sender.id) === true) this.#context.counters.nacks++
   }
 
-  /** Cancels all probes without a result: this process stood still and could not receive the replies. */
+  /** Cancels all probes without a result, as after a stall during which this process could not receive acks. */
   cancelAll(): void {
     this.#context.counters.probesCancelled += this.#probes.size
     this.#probes.clear()
@@ -194,10 +194,10 @@ function pingOf(probe: Probe): Ping {
 }
 
 /**
- * One probe in flight: its target, the relays asked, and the nacks received.
+ * An in-flight probe: its target, relays and received nacks.
  *
- * An ack counts from the target itself or from a relay that was asked; a nack counts once per relay. The probe judges the
- * life for which it began: its failure has no effect on a target that has refuted a rumour since.
+ * Acks are accepted from the target or a chosen relay, and each relay's nack counts once. A probe applies to the
+ * incarnation it started with, so its failure has no effect on a target that has since refuted a rumor.
  */
 export class Probe {
   readonly sequence: number
@@ -232,7 +232,7 @@ export class Probe {
     return id === this.target.id || this.#relayIds.includes(id)
   }
 
-  /** False if this relay was not asked, or has sent its nack already. */
+  /** Returns false if the sender is not one of this probe's relays or has already sent a nack. */
   onNack(senderId: string): boolean {
     if (!this.#relayIds.includes(senderId) || this.#nackIds.includes(senderId)) return false
     this.#nackIds.push(senderId)

@@ -1,10 +1,11 @@
 /**
- * Push/pull [Machine]: anti-entropy between two member lists, at regular intervals.
+ * Implements periodic push/pull anti-entropy between member lists.
  *
- * A node streams its digest to a random member. If the digests differ, that member replies with all records of the
- * differing buckets, and the first node returns the records that were missing or older there. A join is the same exchange
- * with a seed. A death learnt this way is only a suspicion (the other list may be old), and does not count as a
- * confirmation. A node that learnt something asks again soon; in a large mesh the others ask less often.
+ * A node streams its digest to a random member. If the digests differ, that member replies with all records in the
+ * differing buckets, and the initiator sends back those that the member is missing or has stale. Joining is the same
+ * exchange with a seed. A death learned this way is only a suspicion, because the other list may be stale, and does not
+ * count as a confirmation. Large meshes sync less often, except that a node that received updates syncs again on the
+ * next interval.
  */
 import type { Message, Sender } from '../messages.ts'
 import type { Address } from '../ports.ts'
@@ -16,7 +17,7 @@ import { type Entry, PUSH_PULL, type PushPull, SYNC, type Sync } from './message
 import { isGone, LIVENESS_BY_RANK, LIVENESS_RANK, supersedes } from './precedence.ts'
 import type { Rumours } from './rumours.ts'
 
-/** A message gets complete buckets until it has this many entries, so that no message blocks its reader for long. */
+/** Whole buckets are added to a message until it has this many entries, so that no message blocks the receiver for long. */
 const ENTRIES_PER_MESSAGE = 512
 
 export const SEEDS_MAX = 64
@@ -54,14 +55,17 @@ export class PushPullExchange {
     for (const seed of this.#seeds) this.syncWith(seed)
   }
 
-  /** Called once per interval; without news only every n-th call compares lists. */
+  /** Called once per interval. Unless the last sync brought updates, large meshes sync only on every nth call. */
   onTick(): void {
     this.#ticksWaited++
     if (!this.#hasNews && this.#ticksWaited < pushPullScale(this.#context.members.aliveCount)) return
     this.syncWithAny()
   }
 
-  /** Asks one random member, and one seed at which we know no living member: it may belong to a mesh split from this one. */
+  /**
+   * Syncs with a random member, and with a random seed if it is not a known live member, as it may have been
+   * partitioned off.
+   */
   syncWithAny(): void {
     const { members, rng } = this.#context
     this.#ticksWaited = 0
@@ -73,7 +77,7 @@ export class PushPullExchange {
     if (this.#isSilent(seed)) this.syncWith(seed)
   }
 
-  /** Asks every seed at which we know no living member. */
+  /** Syncs with every seed that is not a known live member. */
   callSilentSeeds(): void {
     for (const seed of this.#seeds) if (this.#isSilent(seed)) this.syncWith(seed)
   }
@@ -116,7 +120,7 @@ export class PushPullExchange {
     this.#rumours.isQuiet = false
   }
 
-  /** Compares lists with one member, preferably one that knows more than we do. */
+  /** Starts a push/pull with the node at `address`. */
   syncWith(address: Address): void {
     const { messenger, members, counters } = this.#context
     const isLonely = members.aliveCount <= 1
@@ -124,7 +128,7 @@ export class PushPullExchange {
     messenger.sendReliably(address, [SYNC, isLonely, [...members.sums]])
   }
 
-  /** Allocates nothing for an entry that is known already. */
+  /** Does not allocate for entries that are already known. */
   #merge(entry: Entry, sender: Sender): void {
     const [id, birth, incarnation, address, roles, meta, rank] = entry
     const liveness = LIVENESS_BY_RANK[rank]!
@@ -190,7 +194,7 @@ export class PushPullExchange {
     this.#context.messenger.sendReliably(to, message)
   }
 
-  /** Limits the replies per second; a node without a reply asks again later. */
+  /** Rate-limits replies. A node that gets no reply retries later. */
   #mayAnswer(): boolean {
     const { timers, config } = this.#context
     const nowMs = timers.nowMs()

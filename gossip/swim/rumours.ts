@@ -1,8 +1,8 @@
 /**
- * Rumours [Machine]: processes every message about any member, and updates the belief about that member.
+ * Applies rumors (alive, suspect and dead updates) to the local member list.
  *
- * Alive, suspect and dead messages come from gossip, push/pull and our own probes, and all pass here. If a message wins by
- * precedence it is broadcast, otherwise it is dropped, so that gossip ends. Messages about this node go to `LocalMember`.
+ * All updates pass through here, whether from gossip, push/pull or local probes. An update that takes precedence is
+ * rebroadcast and any other is dropped, so gossip terminates. Updates about the local node go to `LocalMember`.
  */
 import { compareLife, type MemberRecord } from '../member.ts'
 import { answer, type Message, type Sender, type Way } from '../messages.ts'
@@ -17,7 +17,7 @@ import { Suspicions } from './suspicions.ts'
 export class Rumours {
   readonly suspicions: Suspicions
   readonly departed = new Departed()
-  /** While set, accepted messages are not broadcast: they are news to this node only. */
+  /** While set, accepted updates are not rebroadcast, because they are new only to this node. */
   isQuiet = false
   /** Set by the prober: probes a suspect once more through relays and by stream, since our datagrams may not reach it. */
   lookAgain: (id: string) => void = () => {}
@@ -105,8 +105,8 @@ export class Rumours {
   }
 
   /**
-   * Sends a member believed dead this accusation, so that it can refute it; at most once per probe interval. `way` is the
-   * transport of a message just received from the member; by default the one known to reach it.
+   * Notifies a member that it is considered dead so that it can refute, at most once per probe interval. Pass the
+   * `route` of a message just received from the member. The default is the route known to reach it.
    */
   accuse(member: Member, way = this.#wayTo(member.record.id, member.record.address)): void {
     const { timers, config, counters, messenger, members } = this.#context
@@ -117,7 +117,7 @@ export class Rumours {
     answer(messenger, way, deadOf(member.record, members.self.record.id))
   }
 
-  /** The time to refute is over, or the members agreed that this one is down. */
+  /** Declares a suspect dead, because the suspicion timed out or the mesh agreed that it is down. */
   endSuspicion(id: string): void {
     const { members } = this.#context
     const member = members.get(id)
@@ -126,14 +126,14 @@ export class Rumours {
     this.#believeGone(member, 'dead', birth, incarnation, members.self.record.id)
   }
 
-  /** Evicts for good: no message of this life brings it back. */
+  /** Evicts a member permanently. No message about the same generation can bring it back. */
   evict(id: string): void {
     const member = this.#context.members.get(id)
     if (member === undefined || member === this.#context.members.self) return
     this.#forget(member, true)
   }
 
-  /** For an embedder without the agreement: forgets members that were gone for `evictAfterMs`. */
+  /** Evicts members that have been dead or left for `evictAfterMs`. Covers nodes that the agreement does not remove. */
   evictLongGone(): void {
     const { config, members, timers, events } = this.#context
     if (config.evictAfterMs === 0) return
@@ -145,7 +145,7 @@ export class Rumours {
     }
   }
 
-  /** Lists a member remembered from an earlier run, without a broadcast. */
+  /** Adds a member remembered from an earlier run, without broadcasting it. */
   assume(record: MemberRecord): void {
     const { members } = this.#context
     if (members.get(record.id) !== undefined || !this.#hasRoom(record)) return
@@ -215,9 +215,8 @@ export class Rumours {
   }
 
   /**
-   * Each confirmation that counts is broadcast in the name of its accuser; those of unknown members do not count. Of two
-   * simultaneous confirmations only one is broadcast (broadcasts.ts), so this node repeats its own while others are
-   * missing.
+   * Broadcasts each new confirmation with its accuser's id, ignoring unknown accusers. Only one of two simultaneous
+   * confirmations is broadcast (broadcasts.ts), so this node repeats its own until there are enough.
    */
   #confirm(member: Member, accuserId: string): void {
     const { record, liveness } = member
@@ -282,16 +281,16 @@ function withLife(record: MemberRecord, birth: number, incarnation: number): Mem
 
 interface EvictedLife {
   readonly birth: number
-  /** Infinity: this life can never come back. */
+  /** Infinity if this generation can never return. */
   readonly incarnation: number
   accusedMs: number
 }
 
 /**
- * Lives that were evicted, remembered so that late gossip does not bring them back.
+ * Remembers evicted generations so that late gossip does not resurrect them.
  *
- * A life evicted by the embedder is refused for good. A life evicted here after a long silence may come back with a higher
- * incarnation, and this node tells it so. The number of entries is limited; the oldest is dropped.
+ * An explicitly evicted generation is refused permanently. One evicted by timeout may return with a higher incarnation,
+ * and is notified of that. When the table is full, the oldest entry is dropped.
  */
 export class Departed {
   readonly #departures = new Map<string, EvictedLife>()
@@ -324,8 +323,9 @@ export class Departed {
   }
 
   /**
-   * The birth and incarnation that a refused life must exceed to come back, at most once per `pauseMs`; undefined if it cannot
-   * come back or was told recently. A birth below the evicted one may be a new process whose wall clock was set back.
+   * Returns the (birth, incarnation) that a refused member must exceed to return, or undefined if it cannot return or
+   * was notified within `pauseMs`. A generation below the evicted one may be a new process whose wall clock was set
+   * back.
    */
   lifeToExceed(
     id: string,
@@ -342,12 +342,12 @@ export class Departed {
   }
 }
 
-// Makes compact records from messages, and compares them. Everything that outlives the message is copied. Equal parts are shared
-// with an existing record, so that thousands of members with the same roles and no meta data need little memory.
+// Record construction and comparison. Data that outlives a message is copied. Equal fields are shared with an existing
+// record, so thousands of members with the same roles and no metadata use little memory.
 
 const NO_BYTES = new Uint8Array(0)
 
-/** `like` is a record whose roles and meta data are shared if they are equal. */
+/** Reuses the address, roles and metadata of `template` where they are equal. */
 export function recordOf(
   id: string,
   birth: number,
@@ -367,7 +367,7 @@ export function recordOf(
   }
 }
 
-/** True if address, roles and meta data are equal: the parts that matter to the embedder. */
+/** True if the fields that matter to the application (address, roles and metadata) are equal. */
 export function hasSameDetails(a: MemberRecord, b: MemberRecord): boolean {
   return a.address === b.address && isSameList(a.roles, b.roles) && isSameList(a.meta, b.meta)
 }

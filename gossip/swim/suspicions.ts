@@ -1,8 +1,8 @@
 /**
- * Suspicions [Machine]: all current suspicions and their timers: last calls to the suspect, and the end of the suspicion.
+ * Tracks active suspicions and their timers, which send reminders to the suspect and finally declare it dead.
  *
- * Each suspicion has one timer. A confirmation sets an earlier one; a timer whose suspicion is over, replaced or not yet
- * due has no effect. The member list limits their number.
+ * Each suspicion has one timer, and a confirmation schedules an earlier one. A timer has no effect if its suspicion has
+ * ended, been replaced or is not yet due. The number of suspicions is bounded by the member count.
  */
 import type { SwimContext } from './context.ts'
 import { confirmationsWanted, suspicionMinMs, suspicionMs } from './lifeguard.ts'
@@ -54,7 +54,7 @@ export class Suspicions {
     return true
   }
 
-  /** Enough members have confirmed it: more confirmations do not shorten the suspicion. */
+  /** True if further confirmations would not shorten the timeout. */
   isConfirmed(id: string): boolean {
     return this.#byId.get(id)?.isConfirmed ?? true
   }
@@ -68,7 +68,7 @@ export class Suspicions {
     this.#byId.delete(id)
   }
 
-  /** This process received nothing for `byMs`: do not count that time. */
+  /** Extends all timeouts after this process was stalled for `byMs`. */
   extendAll(byMs: number): void {
     for (const suspicion of this.#byId.values()) suspicion.extend(byMs)
   }
@@ -105,16 +105,16 @@ export class Suspicions {
 }
 
 /**
- * How often the suspicion is sent to the suspect at the end, since we may have missed its refutation; the first time with a
- * new probe.
+ * Number of times the suspicion is resent to the suspect before it expires, in case we missed its refutation. The first
+ * reminder also starts a new probe.
  */
 const LAST_CALLS = 6
 
 /**
- * One suspicion: its start, its accuser and its remaining time (Lifeguard 4.2).
+ * One suspicion and its dynamic timeout (Lifeguard 4.2).
  *
- * A single accuser may itself be unhealthy, so a suspicion begins with the longest time. Every other member whose own probe
- * fails shortens it, down to the minimum. Each accuser counts once, up to a limit. Timers belong to `Suspicions`.
+ * A single accuser may itself be unhealthy, so the timeout starts at its maximum. Each other member whose own probe
+ * fails shortens it, down to the minimum. Each accuser counts once. `Suspicions` owns the timers.
  */
 export class Suspicion {
   readonly accuserId: string
@@ -140,19 +140,19 @@ export class Suspicion {
   }
 
   /**
-   * When the next last call is due; the calls are `gapMs` apart and end before the deadline. Without calls left: the
+   * When the next reminder is due, or the deadline if none are left. Reminders are `gapMs` apart and end before the
    * deadline.
    */
   nextMs(gapMs: number): number {
     return this.deadlineMs - this.#callsLeft * gapMs
   }
 
-  /** The last calls have begun. */
+  /** True once the first reminder has been sent. */
   get isCalled(): boolean {
     return this.#callsLeft < LAST_CALLS
   }
 
-  /** Counts the last calls that are due as made. In a shortened suspicion the calls whose time has passed are skipped. */
+  /** Marks all due reminders as sent. If the timeout was shortened, this skips the overdue ones. */
   call(nowMs: number, gapMs: number): void {
     while (this.#callsLeft > 0 && this.nextMs(gapMs) <= nowMs) this.#callsLeft--
   }
@@ -169,13 +169,13 @@ export class Suspicion {
     return true
   }
 
-  /** The suspect has replied to us: count from now. */
+  /** Restarts the timeout because the suspect replied. */
   restart(nowMs: number): void {
     this.#startMs = nowMs
     this.#callsLeft = LAST_CALLS
   }
 
-  /** Time in which this process could not receive anything does not count. */
+  /** Excludes time during which this process was stalled. */
   extend(byMs: number): void {
     this.#startMs += byMs
   }

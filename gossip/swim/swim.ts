@@ -1,9 +1,8 @@
 /**
- * Swim [Machine]: SWIM with Lifeguard: which members are alive, as far as this node can tell. Main class of this folder.
+ * Implements the SWIM membership protocol with the Lifeguard extensions, tracking which members are alive.
  *
- * The parts (prober, relays, gossiper, push/pull, rumours, own record) share one context. This class owns their timers and
- * passes each message to its part; message rows have validated every message before. A Swim is used once: after `stop` it
- * cannot start again.
+ * The components (prober, relays, gossiper, push/pull, rumors, local member) share one context. This class owns their
+ * timers and dispatches messages, which the codec has already validated. An instance cannot be restarted after `stop`.
  */
 import type { MemberRecord } from '../member.ts'
 import { isAddress, isMeta, isRoles, type Message, type Sender } from '../messages.ts'
@@ -38,7 +37,7 @@ import { Rumours } from './rumours.ts'
 import { Timers } from './timers.ts'
 import { UdpPaths } from './udp-paths.ts'
 
-/** How many times more often member lists are compared while some member is not reachable by datagram. */
+/** Factor by which push/pull runs more often while any member is unreachable by datagram. */
 const STREAMS_ONLY_TIMES = 6
 
 export class Swim {
@@ -81,7 +80,7 @@ export class Swim {
       this.#sequence = (this.#sequence + 1) >>> 0
       return this.#sequence
     }
-    // Starts at a random number: an ack to a former life must not match a probe of this one.
+    // Start at a random number, so that an ack meant for a previous generation does not match a current probe.
     this.#sequence = Math.floor(ports.random() * 0xffffffff)
     this.#localMember = new LocalMember(this.#context)
     this.#rumours = new Rumours(this.#context, this.#localMember)
@@ -162,8 +161,7 @@ export class Swim {
     this.#phase = 'running'
     const { timers, rng, config } = this.#context
     this.#awaitProbeTick(config.probeIntervalMs)
-    // The first comparison is at a random time of the long interval, so that members started together do not compare lists
-    // at the same time.
+    // Jitter the first push/pull over the whole interval, so that members started together do not sync in lockstep.
     timers.after(rng.random() * config.pushPullIntervalMs, () => this.#onPushPullTick())
     this.#localMember.announce()
     this.#gossiper.start()
@@ -179,8 +177,8 @@ export class Swim {
   }
 
   /**
-   * Contacts the seeds: again while no other member is known, and now and then each seed without a living member. Only
-   * after `start`.
+   * Contacts the seeds, retrying while no other member is known. Seeds that are not live members are also retried
+   * occasionally after that. Call after `start`.
    */
   join(addresses: readonly Address[]): void {
     if (this.#phase !== 'running') return
@@ -200,7 +198,10 @@ export class Swim {
     if (this.#phase === 'running') this.#pushPull.syncWith(address)
   }
 
-  /** For a node in no mesh: asks every seed at which no living member is known, even if other members are alive. */
+  /**
+   * Syncs with every seed that is not a known live member, even if other peers are alive. Used while this node has no
+   * mesh.
+   */
   seekMesh(): void {
     if (this.#phase === 'running') this.#pushPull.callSilentSeeds()
   }
@@ -210,7 +211,7 @@ export class Swim {
     if (this.#phase === 'running' && !this.#localMember.isLeaving) this.#localMember.leave()
   }
 
-  /** False, without a change, if the new record is invalid. */
+  /** Returns false and changes nothing if the new record is invalid. */
   updateSelf(update: SelfUpdate): boolean {
     const roles = [...new Set(update.roles ?? this.self.roles)].sort()
     const { address, meta } = { ...this.self, ...update }
@@ -219,17 +220,17 @@ export class Swim {
     return true
   }
 
-  /** Declares a suspect dead: the embedder's agreement has downed it. */
+  /** Declares a suspect dead because the membership agreement has downed it. */
   endSuspicion(id: string): void {
     this.#rumours.endSuspicion(id)
   }
 
-  /** Forgets a member for good: no message of that life brings it back while it is remembered as departed. */
+  /** Evicts a member permanently. Its generation is refused for as long as it is remembered as departed. */
   evict(id: string): void {
     this.#rumours.evict(id)
   }
 
-  /** Returns the problems of the new config; if there are none, it is active from now on. */
+  /** Applies the changes if they are valid. Returns the validation errors. */
   configure(changes: Partial<SwimConfig>): string[] {
     const config = { ...this.#context.config, ...changes }
     const problems = problemsOf(config)
@@ -275,7 +276,7 @@ export class Swim {
     awareness.add(lagDelta(lagMs, config.pingTimeoutMs), config.awarenessMax)
   }
 
-  /** A link to this member was refused or reset: probe it at once, at most once per probe interval. */
+  /** Probes a member immediately because a link to it was refused or reset. At most once per probe interval. */
   onLinkDown(id: string): void {
     if (this.#phase === 'running') this.#prober.onUnconfirmed(id)
   }
@@ -290,8 +291,8 @@ export class Swim {
   }
 
   /**
-   * A heartbeat carries the birth and incarnation of the sender. If our record of the sender is older, as gossip may miss
-   * any node, ask for the new one.
+   * Handles a heartbeat, which carries the sender's generation and incarnation. Gossip can miss a node, so sync with
+   * the sender if our record is older.
    */
   onBeat(sender: Sender, birth: number, incarnation: number): void {
     const member = this.#context.members.get(sender.id)
@@ -333,7 +334,7 @@ export class Swim {
     }
   }
 
-  /** Replies by the transport of the ping. A sender that knows another life of this node also gets our record. */
+  /** Acks over the same transport. A sender that knows a different generation of this node also gets our record. */
   #onPing(sender: Sender, [, sequence, targetId, targetBirth]: Ping): void {
     const { messenger } = this.#context
     const { id, birth } = this.self
@@ -355,14 +356,17 @@ export class Swim {
     this.counters.acksUnexpected++
   }
 
-  /** Our own packets come back if we are among our own seeds; packets from another address are from another process. */
+  /**
+   * Handles a packet with our own id. It is a loopback if we are one of our own seeds, or an id conflict if its address
+   * differs.
+   */
   #onOwnName(sender: Sender, message: SwimMessage): void {
     if (sender.address === this.self.address) return
     if (message[0] === ALIVE && message[1] === this.self.id) this.#dispatch(sender, message)
     else this.#localMember.onDuplicateId(sender)
   }
 
-  /** A node that we do not know has us in its list: our own list is incomplete, so compare lists with that node. */
+  /** An unknown node has us in its member list, so ours is incomplete. Syncs with that node. */
   onKnownHere(sender: Sender): void {
     const { timers, config } = this.#context
     const nowMs = timers.nowMs()
@@ -389,7 +393,7 @@ export class Swim {
   #onPushPullTick(): void {
     const { timers, config } = this.#context
     this.#pushPull.onTick()
-    // Without datagrams no gossip arrives: member lists are then the only source of news.
+    // Without datagrams no gossip arrives, so push/pull is the only source of updates.
     const isSlow = !this.#context.udpPaths.isAnyBlocked
     const intervalMs = isSlow ? config.pushPullIntervalMs : config.pushPullIntervalMs / STREAMS_ONLY_TIMES
     timers.after(intervalMs, () => this.#onPushPullTick())
@@ -405,7 +409,7 @@ export class Swim {
     })
   }
 
-  /** This process stood still: overdue timers say nothing about other members, but lower our own health. */
+  /** Handles a process stall. Overdue timers imply nothing about other members, but count against local health. */
   #onPause(lateMs: number): void {
     this.counters.pauses++
     this.onLoopLag(lateMs)
@@ -417,15 +421,15 @@ export class Swim {
   }
 }
 
-/** Interval between turns of a leaving node: its process ends after the last one. */
+/** Gossip interval while leaving. Short, because process exit waits for the last round. */
 const FAREWELL_INTERVAL_MS = 20
 
 /**
- * Sends waiting broadcasts to a few random members per turn.
+ * Sends queued broadcasts to a few random members per round.
  *
- * Turns run only while there is something to send. Recently dead members get gossip too, so that a member declared dead by
- * mistake can refute it. Members not reachable by datagram get it by stream. The gossiper also finds out when our own leave
- * message was sent often enough.
+ * Rounds run only while there is something to send. Recently dead members are included, so that one declared dead by
+ * mistake can refute it. Members unreachable by datagram get gossip by stream. Also detects when the local leave
+ * message has been sent enough times.
  */
 class Gossiper {
   hasLeft = false
@@ -450,8 +454,8 @@ class Gossiper {
   }
 
   /**
-   * The first turn comes at a random time within one interval, so that members do not send at the same moment; a leave
-   * message is sent at once.
+   * Schedules the first round with jitter, so that members do not send in lockstep. A leave message is sent
+   * immediately.
    */
   onNews(): void {
     if (!this.#isRunning || this.#isArmed || this.#context.broadcasts.size === 0) return
@@ -512,11 +516,11 @@ interface RelayedPing {
 }
 
 /**
- * Pings on behalf of other members: the relay's side of SWIM's indirect probe.
+ * The relay side of SWIM's indirect probe, which pings on behalf of other members.
  *
- * A relay pings under its own sequence and forwards the ack under the requester's. If the target is silent, the relay sends
- * a nack before the requester's deadline, so that the requester knows that its own network works; a later ack is still
- * forwarded. Only known members are pinged, so a stranger cannot direct pings at other hosts.
+ * A relay pings with its own sequence number and forwards the ack with the requester's. If the target does not reply,
+ * the relay sends a nack before the requester's deadline, which shows the requester that its own network works. A later
+ * ack is still forwarded. Only known members are pinged, so an attacker cannot direct pings at arbitrary hosts.
  */
 class Relays {
   readonly #context: SwimContext

@@ -1,8 +1,8 @@
 /**
- * SWIM timers [Machine]: timers in whole milliseconds that can be ended all at once, with detection of pauses.
+ * Millisecond timers that can be canceled as a group and that detect process stalls.
  *
- * A timer that runs far too late means that the whole process stood still (SIGSTOP, a sleeping laptop, a frozen function).
- * `onPause` is called once, before the first late timer runs; other timers due in the same pause do not report it again.
+ * A very late timer means that the whole process was suspended (SIGSTOP, laptop sleep, a frozen serverless function).
+ * `onPause` is called once per stall, before the first late timer runs.
  */
 import type { Timing } from '../ports.ts'
 
@@ -38,7 +38,7 @@ export class Timers {
     })
   }
 
-  /** Ends all timers for good; no new ones can be set. */
+  /** Cancels all timers and ignores any set later. */
   end(): void {
     this.#isOver = true
   }

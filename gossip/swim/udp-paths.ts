@@ -1,9 +1,9 @@
 /**
- * UDP paths [Machine]: members that reply by stream but not by datagram.
+ * Tracks members that reply by stream but not by datagram.
  *
- * A firewall that drops UDP is no failure of the member. After some probes in a row that only a stream answered, the member
- * is marked as blocked. Then it is probed by stream first, and now and then by datagram too; the first reply by datagram
- * removes the mark. Only members with a miss are stored.
+ * A firewall dropping UDP is not a member failure. After several consecutive probes acked only by stream, the member is
+ * marked as blocked. It is then probed by stream first and occasionally by datagram, and the first datagram ack clears
+ * the mark. Only members with a missed datagram are stored.
  */
 
 interface Path {
@@ -24,13 +24,13 @@ export class UdpPaths {
     return !this.#paths.has(id)
   }
 
-  /** Is some member not reachable by datagram? */
+  /** True if any member is unreachable by datagram. */
   get isAnyBlocked(): boolean {
     for (const { isBlocked } of this.#paths.values()) if (isBlocked) return true
     return false
   }
 
-  /** Only a stream was answered. True if this marks the member as blocked. */
+  /** Records a probe acked only by stream. Returns true if the member has just become blocked. */
   onStreamAnswer(id: string, missesMax: number): boolean {
     const path = this.#paths.get(id) ?? { misses: 0, isBlocked: false, probes: 0 }
     this.#paths.set(id, path)
@@ -40,7 +40,7 @@ export class UdpPaths {
     return true
   }
 
-  /** A datagram was answered by a datagram. True if this removes the mark. */
+  /** Records a datagram ack. Returns true if the member was blocked. */
   onDatagramAnswer(id: string): boolean {
     if (this.#paths.size === 0) return false
     const wasBlocked = this.isBlocked(id)

@@ -1,19 +1,18 @@
 /**
- * Codec [Machine]: encodes messages as one MessagePack array of positional arrays, and decodes them.
+ * Encodes and decodes gossip messages as one MessagePack array of positional arrays.
  *
- * Decoding never throws. The lengths are checked before the decoder runs, and every field afterwards by the row of its
- * kind, so the result is exactly what was declared. One invalid message invalidates its packet. The only state is
- * msgpackr's buffer.
+ * Decoding never throws. Lengths are validated before the decoder runs, and every field is validated afterward against
+ * its message spec. One invalid message invalidates the whole packet. The only state is msgpackr's buffer.
  */
 import { Buffer } from 'node:buffer'
 import { Packr, RESERVE_START_SPACE, RESET_BUFFER_MODE, Unpackr } from 'msgpackr'
 import { areFields, type Message, type MessageRow } from '../messages.ts'
 
-/** No packet of ours contains more. */
+/** Maximum number of messages per packet. */
 export const MESSAGES_COUNT_MAX = 4096
 /** Maximum size of the header of the array around the messages. */
 export const ENVELOPE_BYTES_MAX = 3
-/** Limit of msgpackr for the space in front. */
+/** The most leading space that msgpackr can reserve. */
 export const RESERVED_BYTES_MAX = 255
 
 export class Codec {
@@ -40,10 +39,7 @@ export class Codec {
     this.sizeOf = encodedSize
   }
 
-  /**
-   * The encoded messages behind `reservedBytes` of free space for a header. The next encoding overwrites this buffer: send
-   * or copy the bytes before.
-   */
+  /** Encodes the messages, leaving `reservedBytes` in front for a header. The result is valid only until the next call. */
   encode(messages: readonly Message[], reservedBytes = 0): Uint8Array {
     for (const message of messages) {
       const row = this.#rows[message[0]]
@@ -53,12 +49,12 @@ export class Codec {
     if (messages.length === 0 || messages.length > MESSAGES_COUNT_MAX)
       throw new Error(`a packet cannot hold ${messages.length} messages`)
     if (reservedBytes > RESERVED_BYTES_MAX) throw new Error(`${reservedBytes} bytes are too many to reserve`)
-    // The typings do not know that the options are a sum of flags.
+    // msgpackr's type definitions do not allow passing the options as a bit mask.
     const pack = this.#packr.pack as (value: unknown, flags: number) => Buffer
     return pack(messages, RESERVE_START_SPACE | RESET_BUFFER_MODE | reservedBytes)
   }
 
-  /** The messages, with copies of all their bytes; undefined if anything is invalid. Never throws. */
+  /** Decodes a packet, copying all byte fields. Returns undefined if anything is invalid. Never throws. */
   decode(bytes: Uint8Array, start = 0, end = bytes.length): readonly Message[] | undefined {
     if (!isWellFormed(bytes, start, end)) return undefined
     this.#range.start = start
@@ -196,17 +192,17 @@ function lengthOf(bytes: Uint8Array, at: number): number {
   return token < 0xc0 ? 1 + (token & 0x1f) : lengthFrom(bytes, at, token)
 }
 
-/** Remaining elements of each open array; shared, because the check is never re-entered. */
+/** Remaining element count of each open array. Shared, because calls never overlap. */
 const open = new Float64Array(DEPTH_MAX)
 
 /**
- * Checks that the bytes are exactly one MessagePack value of the types that messages between nodes use.
+ * Checks that the bytes are exactly one MessagePack value that uses only the types allowed in inter-node messages.
  *
- * The check runs before the decoder, follows the lengths only and allocates nothing. It accepts arrays, strings, bytes,
- * numbers, booleans and nil. It refuses maps, extensions, records, deep nesting, arrays with more elements than remaining
- * bytes, and bytes behind the end.
+ * Runs before the decoder, reads only lengths and does not allocate. Accepts arrays, strings, bytes, numbers, booleans
+ * and nil. Refuses maps, extensions, records, deep nesting, arrays with more elements than remaining bytes, and
+ * trailing bytes.
  *
- * `depthMax`: how deep arrays may lie in each other, at most DEPTH_MAX.
+ * `depthMax` is the maximum array nesting depth, at most DEPTH_MAX.
  */
 export function isWellFormed(bytes: Uint8Array, start: number, end: number, depthMax = DEPTH_MAX): boolean {
   let depth = 0

@@ -1,8 +1,8 @@
 /**
- * Frame reader [Machine]: splits a byte stream into frames: a length of four bytes, big-endian, then the content.
+ * Splits a byte stream into frames with a four-byte big-endian length prefix.
  *
- * The length is not trusted. A length above the limit ends the stream at once. Below it, memory grows only as bytes arrive,
- * by doubling, so a peer can make us hold at most twice what it has sent.
+ * The length is untrusted. One above the limit ends the stream immediately. Otherwise the buffer doubles only as bytes
+ * arrive, so a peer can make us hold at most twice what it has sent.
  */
 import { Buffer } from 'node:buffer'
 
@@ -94,7 +94,7 @@ export class FrameReader {
   }
 }
 
-/** The frame with its length, in its own memory. */
+/** Returns a length-prefixed copy in an unpooled buffer. */
 export function framed(bytes: Uint8Array): Buffer {
   const frame = Buffer.allocUnsafeSlow(LENGTH_BYTES + bytes.length)
   frame.writeUInt32BE(bytes.length, 0)

@@ -1,9 +1,9 @@
 /**
- * Generations [Machine]: a bounded map that forgets entries not used recently: source addresses, senders, derived keys.
+ * A bounded two-generation cache that approximates LRU. Used for source addresses, senders and derived keys.
  *
- * It has two maps, young and old. An entry that is used moves to young. After `lifeMs` the young map becomes the old one
- * and the old one is dropped. So an entry stays at least `lifeMs` after its last use, and forgetting costs nothing per
- * entry. If there are too many young entries this happens early: the half not used for longest is dropped and counted.
+ * Using an entry moves it to the young map. Every `ttlMs` the old map is dropped and the young map takes its place, so
+ * an entry survives at least `ttlMs` after its last use and eviction has no per-entry cost. If the young map fills up,
+ * the rotation happens early and the evicted entries are counted.
  */
 
 export class Generations<Value> {
@@ -12,7 +12,7 @@ export class Generations<Value> {
   #young: Map<string, Value>
   #old: Map<string, Value>
   #turnedMs: number
-  /** Entries dropped before their time. */
+  /** Entries evicted before their TTL. */
   forgottenEarlyCount: number
 
   constructor(lifeMs: number, countMax: number) {
@@ -25,7 +25,7 @@ export class Generations<Value> {
     this.forgottenEarlyCount = 0
   }
 
-  /** At most this many entries; an entry that was used again may count twice. */
+  /** An upper bound on the number of entries. */
   get count(): number {
     return this.#young.size + this.#old.size
   }

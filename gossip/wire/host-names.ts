@@ -1,14 +1,13 @@
 /**
- * Host names [Machine]: a cache of resolved host names, with the datagrams that wait for a lookup.
+ * A DNS cache that queues datagrams while a lookup is in progress.
  *
- * Resolving a name per packet would be far too slow. A known name keeps its address while it is looked up again, and also
- * if that fails, so a failing resolver does not split the mesh. The lookup goes through a port, and the result arrives as
- * an event.
+ * Resolving per packet would be far too slow. A cached address stays in use during a refresh and after a failed one, so
+ * a resolver outage does not partition the mesh. The lookup function is injected and reports its result asynchronously.
  */
 
 export interface HostNameLimits {
   readonly namesCountMax: number
-  /** Datagrams that wait for one name; more are dropped. */
+  /** Maximum number of datagrams queued per name. Further ones are dropped. */
   readonly waitingCountMax: number
   readonly foundMs: number
   readonly notFoundMs: number
@@ -51,7 +50,7 @@ export class HostNames {
     return this.#names.size
   }
 
-  /** The address of the host; undefined if it is not known yet: then the datagram waits, or is dropped. */
+  /** Returns the cached address. If there is none, queues or drops the datagram and returns undefined. */
   hostFor(name: string, datagram: WaitingDatagram, nowMs: number): string | undefined {
     const known = this.#names.get(name) ?? this.#add(name)
     if (!known.isResolving && nowMs >= known.expiresMs) {
@@ -68,7 +67,7 @@ export class HostNames {
     return undefined
   }
 
-  /** The datagrams that waited for the name, to be sent now; empty if the name was not found. */
+  /** Records a lookup result. Returns the queued datagrams to send, or none if the name was not found. */
   onAnswer(name: string, host: string | undefined, nowMs: number): readonly WaitingDatagram[] {
     const known = this.#names.get(name)
     if (known === undefined) return []

@@ -1,9 +1,9 @@
 /**
- * Keyring [Machine]: the shared keys of the mesh: the first key seals packets, and every key can open them.
+ * Holds the mesh's shared encryption keys. The primary key seals packets, and any key can open them.
  *
- * Keys are rotated without interruption in three steps: install everywhere, use everywhere, remove everywhere. At each step
- * all members can read each other. A key is named by a part of its hash and never shown. Each key counts the packets it
- * sealed on this node, and reports once when random nonces are no longer safe.
+ * Keys are rotated without downtime in three steps, each done on all nodes: install, use, remove. Members can decrypt
+ * each other's packets at every step. A key is identified by a prefix of its hash and never exposed. Each key counts
+ * the packets it has sealed on this node, and an event is emitted once when random nonces are no longer safe.
  */
 import { Buffer } from 'node:buffer'
 import { createHash, timingSafeEqual } from 'node:crypto'
@@ -90,7 +90,7 @@ export class Keyring {
     }))
   }
 
-  /** The first installed key becomes the primary key; installing a known key again is no error. */
+  /** The first key installed becomes the primary key. Reinstalling a known key is a no-op. */
   install(bytes: Uint8Array): KeyringAnswer {
     if (bytes.length !== 16 && bytes.length !== 24 && bytes.length !== 32)
       return refused(`a gossip key must have 16, 24 or 32 bytes, not ${bytes.length}`)

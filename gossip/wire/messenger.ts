@@ -1,10 +1,10 @@
 /**
- * Messenger [Machine]: sends messages as packets, and turns received packets into messages.
+ * Converts between gossip messages and network packets.
  *
- * All checks of foreign bytes are here, the cheapest first: size, magic, rate, budget, header, seal, freshness, fields.
- * Each stage drops and counts. An outgoing message goes by datagram if it fits, with broadcasts in the free space,
- * otherwise by stream. Without a key only the mesh name protects the mesh, so unknown senders never get more bytes than
- * they sent.
+ * All validation of untrusted input happens here, cheapest check first: size, magic, rate limit, time budget, header,
+ * authentication, replay, fields. Each stage counts its drops. An outgoing message is sent as a datagram if it fits,
+ * with broadcasts piggybacked in the free space, and otherwise by stream. Without a key only the mesh name protects the
+ * mesh, so to prevent amplification an unknown sender never gets more bytes than it sent.
  */
 import { Buffer } from 'node:buffer'
 import { type MeshIdentity, NO_IDENTITY } from '../mesh-identity.ts'
@@ -51,17 +51,17 @@ export interface MessengerIdentity {
   readonly label: string
 }
 
-/** Which direction of a running mesh already uses its keys: encryption is switched on by two rolling changes. */
+/** Enables encryption per direction, so that a running mesh can turn it on in two rolling changes. */
 export interface Verification {
-  /** Plain packets are dropped as soon as there is a key. */
+  /** Drop plaintext packets if a key is installed. */
   readonly verifyIncoming: boolean
-  /** Packets are sealed as soon as there is a key. */
+  /** Encrypt outgoing packets if a key is installed. */
   readonly verifyOutgoing: boolean
 }
 
 const NO_MESSAGES: readonly Message[] = []
 
-/** A sealed packet that waits for the handshake with its sender (sealing.ts). */
+/** A decrypted packet buffered until the handshake with its sender completes (sealing.ts). */
 interface HeldPacket extends Unsealed {
   readonly sender: Sender
   readonly identity: MeshIdentity
@@ -85,7 +85,7 @@ export class WireMessenger implements Messenger {
   readonly #strangers: StrangerCredit
   #held: HeldPacket[] = []
   #verification: Verification
-  /** Until `onTurn` is called there is a single turn without a budget. */
+  /** Infinity until `onTurn` is first called, which disables the time budget. */
   #turnStartedMs: number
   #turnDatagrams = 0
   /** The unknown sender whose datagram is being processed, else empty. */
@@ -134,17 +134,17 @@ export class WireMessenger implements Messenger {
     return this.#verification.verifyOutgoing && this.#keyring.primary !== undefined
   }
 
-  /** Does every opened packet prove that its sender has a key? */
+  /** True if only authenticated packets are accepted. */
   get #isProven(): boolean {
     return this.#verification.verifyIncoming && this.#keyring.primary !== undefined
   }
 
-  /** Senders whose replay windows were dropped too early, for lack of space. */
+  /** Senders whose replay windows were evicted early because the cache was full. */
   get sendersForgottenEarlyCount(): number {
     return this.#sealing.sendersForgottenEarlyCount
   }
 
-  /** While no unknown address has sent anything, no outgoing packet can be a reply to one. */
+  /** True if the amplification limit applies to `to`. It cannot apply until some unknown address has sent a packet. */
   #isStranger(to: Address): boolean {
     if (this.#isProven || this.#strangers.strangersCount === 0) return false
     return !this.#hooks.isKnownAddress(to)
@@ -237,7 +237,7 @@ export class WireMessenger implements Messenger {
     return plainOver(key === undefined ? packet : this.#sealing.seal(packet, this.#selfId, key, receiverId))
   }
 
-  /** Replies to a packet, under the key of that packet: its sender may have no other. */
+  /** Replies with the key that opened the received packet, because its sender may have no other. */
   #sendHandshake(
     kind: 'challenge' | 'response',
     { address, id, isStream }: Sender,
@@ -253,7 +253,7 @@ export class WireMessenger implements Messenger {
     else this.#ports.sendDatagram(address, sealed)
   }
 
-  /** A new turn of the event loop has begun: reset the budget. */
+  /** Resets the time budget at the start of an event loop iteration. */
   onTurn(): void {
     this.#turnStartedMs = this.#ports.monotonicMs()
     this.#turnDatagrams = 0
@@ -281,7 +281,7 @@ export class WireMessenger implements Messenger {
     if (!hasMagic(bytes)) return this.#drop('magic')
     const nowMs = this.#ports.monotonicMs()
     const isKnown = this.#hooks.isKnownAddress(from)
-    // A member's streams are limited by their connection, and none of their frames may be dropped.
+    // A member's streams are flow-controlled by their connection, and their frames must not be dropped.
     if (!isKnown && !this.rateLimit.admit(from, false, nowMs)) return this.#drop('rate')
     this.#open(from, bytes, true, isKnown, nowMs)
   }
@@ -313,7 +313,7 @@ export class WireMessenger implements Messenger {
     this.#sendHandshake('challenge', sender, opened)
   }
 
-  /** Delivers the packet, or drops it as a replay. False: its age is in doubt, and nothing was done. */
+  /** Delivers the packet or drops it as a replay. Returns false, doing neither, if its age cannot be verified yet. */
   #acceptIfProven({ body, identity, sender, stamp }: HeldPacket): boolean {
     const freshness = this.#sealing.judge(sender.id, stamp, sender.isStream)
     if (freshness === 'replayed') this.#drop('replayed')
@@ -334,7 +334,8 @@ export class WireMessenger implements Messenger {
 
   #onHandshake(sender: Sender, handshake: Unsealed): void {
     this.counters.handshakesReceived++
-    // A challenge that echoes an old stamp still gets a response: the challenger then learns that its packet was a recording.
+    // Respond even if the challenge echoes an old stamp, so the challenger learns that the packet it holds was a
+    // replay.
     if (isChallenge(handshake)) this.#sendHandshake('response', sender, handshake)
     if (!this.#sealing.acceptHandshake(sender.id, handshake)) return
     const ofSender = this.#held.filter((packet) => packet.sender.id === sender.id)
@@ -377,11 +378,12 @@ function plainOver(packet: Buffer): Uint8Array {
 const CREDIT_LIFE_MS = 10_000
 
 /**
- * Limits the replies to an unknown address, without keys, to the bytes it has sent.
+ * Prevents amplification attacks when no key is set, by limiting replies to an unknown address to the bytes it has
+ * sent.
  *
- * A source address can be forged, so a node whose replies are longer than the requests could be used to flood others. The
- * bytes received from an unknown address are its credit, and every reply reduces it, also a late one through a relay. An
- * address dropped from this memory counts as one that never sent anything.
+ * Source addresses can be spoofed, so replies larger than their requests could be used to flood a third party. Bytes
+ * received from an unknown address add to its credit, and every reply deducts from it, including delayed relay replies.
+ * An evicted address is treated as never having sent anything.
  */
 export class StrangerCredit {
   readonly #credits: Generations<{ leftBytes: number }>
@@ -400,7 +402,7 @@ export class StrangerCredit {
     else credit.leftBytes += bytes
   }
 
-  /** Undefined if the address has not sent anything: a packet to it is no reply. */
+  /** Returns undefined if the address has sent nothing, in which case a packet to it is not a reply. */
   leftFor(to: Address, nowMs: number): number | undefined {
     return this.#credits.get(to, nowMs)?.leftBytes
   }

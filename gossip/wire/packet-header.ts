@@ -1,10 +1,11 @@
 /**
- * Packet header [Rule]: the unencrypted front of every packet, plain or sealed, datagram or stream frame:
+ * Reads and writes the cleartext header of every gossip packet, whether plain or sealed, datagram or stream frame:
  *
- *   magic 1 | version 1 | flags 1 | key hint 1 | label fingerprint 8 | mesh id 8 | stage 1 | id length 1 | sender id 1-64 | body
+ *   magic 1 | version 1 | flags 1 | key hint 1 | label fingerprint 8 | mesh id 8 | stage 1 |
+ *   id length 1 | sender id 1-64 | body
  *
- * Foreign packets are detected by fixed offsets before anything is allocated, and two meshes that reach each other by
- * accident do not mix. The fingerprint is no secret; a sealed packet authenticates the complete label too.
+ * Foreign packets are detected at fixed offsets before anything is allocated, so two meshes that reach each other by
+ * accident do not mix. The fingerprint is not secret. A sealed packet also authenticates the full label.
  */
 import type { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
@@ -12,7 +13,7 @@ import { ID_BYTES_MAX } from '../member.ts'
 import { type MeshIdentity, STAGES } from '../mesh-identity.ts'
 import { isCount } from '../messages.ts'
 
-/** The one byte with which no MessagePack value begins. */
+/** The only byte that never starts a MessagePack value. */
 export const MAGIC = 0xc1
 export const VERSION = 1
 
@@ -73,7 +74,7 @@ export function writeHeader(
   for (let at = 0; at < senderId.length; at++) packet[ID_AT + at] = senderId.charCodeAt(at)
 }
 
-/** Could this be a packet of any mesh with this version? */
+/** True if the packet has the gossip magic byte and this protocol version. */
 export function hasMagic(packet: Uint8Array): boolean {
   return packet.length > HEADER_BYTES_MIN && packet[0] === MAGIC && packet[1] === VERSION
 }
@@ -92,7 +93,7 @@ export function keyHintOf(packet: Uint8Array): number {
 
 export type HeaderFault = 'label' | 'header'
 
-/** The fault in the header of a packet that has the magic and came as a datagram or by stream. */
+/** Validates the header of a packet that passed `hasMagic`. Returns the reason to drop it, if any. */
 export function headerFault(packet: Buffer, label: PacketLabel, isStream: boolean): HeaderFault | undefined {
   for (let at = 0; at < 8; at++) {
     if (packet[FINGERPRINT_AT + at] !== label.fingerprint[at]) return 'label'
@@ -110,7 +111,7 @@ export function headerFault(packet: Buffer, label: PacketLabel, isStream: boolea
   return undefined
 }
 
-/** The functions below require a packet without a header fault. */
+/** The functions below require a validated header. */
 export function senderIdOf(packet: Buffer): string {
   return packet.toString('latin1', ID_AT, bodyAt(packet))
 }

@@ -1,20 +1,20 @@
 /**
- * Rate limit [Machine]: limits the datagrams that are processed: per source address, for all unknown sources, and in total.
+ * Token bucket rate limits for incoming datagrams: per source address, for all unknown sources together, and in total.
  *
- * Token buckets. A source that floods uses up its own bucket. A flood from always new addresses uses up the bucket shared
- * by unknown sources, which is smaller than the total, so that known members are still heard. A full bucket carries no
- * information, so sources are remembered only until theirs has refilled.
+ * A single flooding source exhausts only its own bucket. A flood from ever-changing addresses exhausts the bucket for
+ * unknown sources, which is smaller than the total, so known members still get through. A full bucket is the same as a
+ * new one, so a source is tracked only until its bucket has refilled.
  */
 import { Generations } from './generations.ts'
 
 export interface RateLimits {
   readonly perSourcePerSecond: number
-  /** How much a source may send at once after a silence. */
+  /** Bucket capacity per source. */
   readonly perSourceBurst: number
   readonly perSecond: number
   /** Must be below `perSecond`, or a flood from unknown sources leaves no capacity for members. */
   readonly strangersPerSecond: number
-  /** Beyond this limit the half not heard for longest is forgotten, and starts again with a full bucket. */
+  /** Beyond this limit, the least recently seen half of the sources is evicted and starts over with full buckets. */
   readonly sourcesCountMax: number
 }
 

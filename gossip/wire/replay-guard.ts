@@ -1,21 +1,21 @@
 /**
- * Replay guard: detects authentic packets that were recorded and sent again. sealing.ts describes the protocol.
+ * Detects replays of authentic packets. sealing.ts describes the protocol.
  *
- * For each session of a sender it stores the offset of the sender's monotonic clock, and the anti-replay window of IPsec
- * (RFC 4303 3.4.3): the highest counter and one bit for each of the last 1,024. Datagrams and streams have separate windows, since
- * thousands of datagrams may overtake a frame that waits for its connection. Only a handshake adds a session, so no outsider can
- * fill the memory.
+ * For each sender session it stores the offset of the sender's monotonic clock and an IPsec anti-replay window (RFC
+ * 4303 3.4.3): the highest counter plus one bit for each of the last 1,024. Datagrams and streams have separate
+ * windows, since thousands of datagrams may overtake a frame that is waiting for its connection. Only a handshake adds
+ * a session, so an attacker without the key cannot exhaust memory.
  */
 import { Generations } from './generations.ts'
 import type { Stamp } from './sealed-packet.ts'
 
 export const WINDOW_COUNT = 1024
-/** Older packets are refused. So a session may be forgotten once everything that its windows have seen is this old. */
+/** Older packets are refused, so a session is safe to evict once all packets in its windows are this old. */
 export const STALE_MS = 30_000
 /** Much longer than STALE_MS, to save handshakes between members that rarely talk to each other. */
 export const SESSION_LIFE_MS = 3_600_000
 
-/** `unproven`: the session is unknown, or the packet seems too old. A handshake tells which is true. */
+/** `unproven` means that the session is unknown or the packet seems too old, so a handshake is needed. */
 export type Freshness = 'fresh' | 'unproven' | 'replayed'
 
 interface Session {
@@ -40,7 +40,7 @@ export class ReplayGuard {
     return this.#sessions.forgottenEarlyCount
   }
 
-  /** The sender has made this stamp just now. */
+  /** Records the sender's clock offset from a stamp that a handshake has proven current. */
   onProven(senderId: string, stamp: Stamp, nowMs: number): void {
     const name = nameOf(senderId, stamp)
     const offsetMs = stamp.seconds * 1000 - nowMs

@@ -1,12 +1,12 @@
 /**
- * Sealed packet [Rule]: seals a packet with AES-256-GCM over stamp and messages, behind the clear header.
+ * Encrypts and authenticates a packet's stamp and messages with AES-256-GCM. The header stays in cleartext.
  *
  *   header | nonce 12 | ( session 6 | monotonic seconds 4 | counter 6 | messages ) encrypted | tag 16
  *
- * The additional data are the header (version, flags, label fingerprint, sender id), the complete cluster label, and the
- * receiver if known. So nobody without the key can redirect a packet to another sender, receiver, mesh or transport. Each
- * sender has its own key, derived from the shared one: the limit of 2^32 random nonces per key then counts the packets of
- * one sender, not of the whole mesh.
+ * The additional authenticated data is the header (version, flags, label fingerprint, sender id), the full cluster
+ * label and the receiver, if known. An attacker without the key therefore cannot change a packet's sender, receiver,
+ * mesh or transport. Each sender uses its own key derived from the shared one, so the limit of 2^32 random nonces
+ * applies per sender rather than per mesh.
  */
 import type { Buffer } from 'node:buffer'
 import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto'
@@ -24,13 +24,13 @@ export const SEAL_FRONT_BYTES = NONCE_BYTES + STAMP_BYTES
 export const SEAL_BYTES = NONCE_BYTES + STAMP_BYTES + TAG_BYTES
 const OPTIONS = { authTagLength: TAG_BYTES }
 
-/** A key of 32 bytes for one sender, from a shared key of any length. */
+/** Derives a 32-byte per-sender key from a shared key of any length. */
 export function deriveSenderKey(sharedKey: Uint8Array, label: Uint8Array, senderId: string): Buffer {
   const hmac = createHmac('sha256', sharedKey)
   return hmac.update('gossip seal 1\0').update(label).update('\0').update(senderId, 'latin1').digest()
 }
 
-/** What makes a packet unique and shows its age (sealing.ts). */
+/** Identifies a packet and its send time, for replay protection (sealing.ts). */
 export interface Stamp {
   readonly session: number
   readonly seconds: number
@@ -71,7 +71,7 @@ export function seal(
   packet.set(cipher.getAuthTag(), headerBytes + NONCE_BYTES + stampAndMessages.length)
 }
 
-/** Stamp and messages; undefined if the packet was not sealed with this key and these additional data. */
+/** Returns the decrypted stamp and messages, or undefined if authentication fails. */
 export function unseal(
   packet: Buffer,
   headerBytes: number,

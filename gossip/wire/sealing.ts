@@ -1,18 +1,18 @@
 /**
- * Sealing: seals and opens the packets of one node, and refuses replays without using the wall clock.
+ * Encrypts and decrypts a node's packets, with replay protection that does not depend on wall clocks.
  *
- * Each process draws a random session number. Its packets carry a stamp: the session, the seconds of its monotonic clock, and a
- * counter. The receiver accepts a packet once (the counter), and only within 30 s of its sending (the seconds). For the second
- * check it must know the sender's clock, and it learns that by a handshake in which each side echoes a stamp of the other:
+ * Each process picks a random session number. Its packets carry a stamp: the session, its monotonic clock in seconds,
+ * and a counter. A receiver accepts each counter once, and only within 30 s of the send time. For that check it learns
+ * the sender's clock through a handshake in which each side echoes a stamp from the other:
  *
- *   A -> B   a packet                          B does not know the session, and holds the packet back
- *   B -> A   challenge: echoes A's stamp       the stamp is recent, so this is no recording: A now knows B's clock
- *   A -> B   response: echoes B's stamp        B now knows A's clock, and judges the packet that it has held back
+ *   A -> B   a packet                      B does not know the session and buffers the packet
+ *   B -> A   challenge: echoes A's stamp   the stamp is recent, so this is not a replay: A now knows B's clock
+ *   A -> B   response: echoes B's stamp    B now knows A's clock and checks the buffered packet
  *
- * Nobody answers for a session that has ended, so its recorded packets are never accepted, whatever any wall clock says. A packet
- * that seems too old is challenged as well, because monotonic clocks drift, and stop while a machine is suspended.
+ * A session that has ended cannot complete a handshake, so its recorded packets are never accepted. A packet that seems
+ * too old is also challenged, because monotonic clocks drift and stop while a machine is suspended.
  *
- *   body of a handshake packet: u8 1 = challenge, 0 = response | echoed stamp
+ *   handshake body: u8 1 = challenge, 0 = response | echoed stamp
  */
 import { Buffer } from 'node:buffer'
 import type { RandomSource, Timing } from '../ports.ts'
@@ -31,11 +31,11 @@ import {
   writeStamp,
 } from './sealed-packet.ts'
 
-/** With one datagram per second from each, all members of a mesh of 16,384 are remembered. */
+/** Enough to retain all members of a 16,384-node mesh that each send one datagram per second. */
 const SESSIONS_COUNT_MAX = 32_768
 /** Marks a handshake packet. Other packets count from 1. */
 const HANDSHAKE_COUNTER = 0
-/** An older echo proves too little: the other clock would seem to be behind by that much. */
+/** Older echoes are refused, because the estimate of the peer's clock could lag by the echo's age. */
 const ECHO_AGE_SECONDS_MAX = 10
 
 export const HANDSHAKE_BYTES = 1 + STAMP_BYTES
@@ -44,7 +44,7 @@ export const HANDSHAKE_BYTES = 1 + STAMP_BYTES
 export interface Unsealed {
   readonly stamp: Stamp
   readonly body: Buffer
-  /** The key that has opened it. */
+  /** The key that decrypted it. */
   readonly key: GossipKey
 }
 
@@ -54,7 +54,7 @@ export class Sealing {
   readonly #ports: Timing & RandomSource
   readonly #guard = new ReplayGuard(SESSIONS_COUNT_MAX)
   readonly #startedMs: number
-  /** Drawn with the first sealed packet. */
+  /** Generated when the first packet is sealed. */
   #session: number | undefined
   #counter = HANDSHAKE_COUNTER
 
@@ -70,8 +70,8 @@ export class Sealing {
   }
 
   /**
-   * Seals a packet that has its header and `SEAL_FRONT_BYTES` of free space behind it. Only the node `receiverId` can open
-   * it; if empty, every node with the key.
+   * Seals a packet whose header is followed by `SEAL_FRONT_BYTES` of free space. Only `receiverId` can open it or, if
+   * that is empty, any node with the key.
    */
   seal(packet: Buffer, senderId: string, key: GossipKey, receiverId = '', isHandshake = false): Buffer {
     const bodyAt = headerBytes(senderId)
@@ -111,12 +111,12 @@ export class Sealing {
     return undefined
   }
 
-  /** A `fresh` packet is fresh only once. */
+  /** Returns `fresh` at most once per packet. */
   judge(senderId: string, stamp: Stamp, isStream: boolean): Freshness {
     return this.#guard.judge(senderId, stamp, isStream, this.#ports.monotonicMs())
   }
 
-  /** Learns the sender's clock from a handshake packet. False: it echoes no recent stamp of this process. */
+  /** Learns the sender's clock from a handshake packet. Returns false unless it echoes a recent stamp of this process. */
   acceptHandshake(senderId: string, { body, stamp }: Unsealed): boolean {
     if (body.length !== HANDSHAKE_BYTES) return false
     const echo = readStamp(body, 1)

@@ -1,14 +1,13 @@
 /**
- * Socket address [Rule]: converts between addresses of the mesh (`host:port`, an IPv6 host in brackets) and those of
- * sockets.
+ * Converts between mesh addresses (`host:port`, with IPv6 hosts in brackets) and socket addresses.
  *
- * Each address has one spelling, so addresses can be compared as strings: an IPv4 peer seen through an IPv6 socket is
- * written as IPv4. Names are not resolved here.
+ * IPv4-mapped IPv6 addresses are normalized to IPv4, so addresses can be compared as strings. Host names are not
+ * resolved here.
  */
 import type { Address } from '../ports.ts'
 
 export interface Endpoint {
-  /** A literal or a name, without brackets. */
+  /** An IP address or host name, without brackets. */
   readonly host: string
   readonly port: number
 }

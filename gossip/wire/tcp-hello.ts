@@ -1,11 +1,11 @@
 /**
- * TCP hello [Rule]: the first frame on a gossip connection: the mesh name, and the address on which the dialling node
- * listens.
+ * Encodes and decodes the first frame on a gossip connection, which carries the mesh name and the dialer's listening
+ * address.
  *
  *   'HMG1' | label length 1 | label | address length 2 | address
  *
- * Frames go in one direction only, so a reply needs a connection of its own and an address. The hello proves nothing; the
- * messenger authenticates the frames that follow.
+ * Connections are unidirectional, so a reply needs an address to dial. The hello is unauthenticated. The messenger
+ * authenticates the frames that follow.
  */
 import { Buffer } from 'node:buffer'
 import { ADDRESS_BYTES_MAX } from '../member.ts'

@@ -1,8 +1,8 @@
 /**
- * TCP limits [Data]: limits and counters of the gossip TCP connections.
+ * Limits and counters for gossip TCP connections.
  *
- * An unknown peer may cost a socket and a few hundred bytes, for some seconds. After its hello it may cost the memory of
- * one frame. All incomplete frames together have a fixed limit.
+ * Before its hello, a peer can consume only a socket and a few hundred bytes for a few seconds. After it, the peer can
+ * consume the memory for one frame. The total memory for partial frames is also capped.
  */
 import { STREAM_BYTES_MAX } from './wire-ports.ts'
 
@@ -16,22 +16,22 @@ export interface TcpLimits {
   readonly frameMs: number
   readonly frameBytesMax: number
   /**
-   * Incomplete frames of all connections together; must exceed `frameBytesMax`. The connection that exceeds the limit is
-   * closed.
+   * Total size of partial frames across all connections. Must exceed `frameBytesMax`. The connection that crosses the
+   * limit is closed.
    */
   readonly halfFramesBytesMax: number
-  /** Must exceed `outboundIdleMs`: the writing side closes first, and knows that nothing is lost. */
+  /** Must exceed `outboundIdleMs`, so that the sender closes first and no frame is lost. */
   readonly inboundIdleMs: number
   readonly outboundCountMax: number
   readonly outboundIdleMs: number
   readonly dialMs: number
   /** From `send` until the kernel has the frame; must stay below the 30 s after which a sealed frame is stale. */
   readonly deliveryMs: number
-  /** Frames that wait for one peer. */
+  /** Maximum number of frames queued per peer. */
   readonly queueCountMax: number
-  /** Bytes of these frames; must exceed `frameBytesMax`. */
+  /** Maximum bytes queued per peer. Must exceed `frameBytesMax`. */
   readonly queueBytesMax: number
-  /** Pause after a failed dial; doubled with each failure up to the maximum. */
+  /** Backoff after a failed dial, doubling with each failure up to the maximum. */
   readonly backOffMinMs: number
   readonly backOffMaxMs: number
   /** One timer checks all deadlines above at this interval. */
@@ -73,7 +73,7 @@ export interface TcpCounters {
   dialsFailed: number
   framesSent: number
   bytesSent: number
-  /** Refused at once: the queue or the peer table is full, the peer is paused after a failure, or the listener is closed. */
+  /** Refused immediately because the queue or peer table is full, the peer is in backoff, or the listener is closed. */
   framesRefused: number
   /** Lost with a connection, or too old. */
   framesFailed: number

@@ -1,9 +1,9 @@
 /**
- * Gossip TCP [Adapter]: sends and receives complete messages over TCP connections that are dialled on demand.
+ * The gossip stream transport: sends and receives frames over TCP connections dialed on demand.
  *
- * The sender dials, sends a hello and then length-prefixed frames; replies use a connection in the other direction. So a
- * frame never waits for another peer's frames, and the cost of an unknown peer is limited before its hello. With a keyring
- * each frame is a sealed packet, handled by the messenger.
+ * The sender dials, then sends a hello followed by length-prefixed frames. Replies use a separate connection in the
+ * other direction. One peer's frames never block another's, and an unknown peer can consume few resources before its
+ * hello. If keys are installed, each frame is a sealed packet, which the messenger handles.
  */
 
 import type { Buffer } from 'node:buffer'
@@ -20,7 +20,7 @@ import { freshTcpCounters, TCP_LIMITS, type TcpCounters, type TcpLimits } from '
 const CLOSE_GRACE_MS = 500
 
 export interface TcpOptions {
-  /** A literal address to bind. */
+  /** The IP address to bind. */
   readonly host: string
   /** 0 takes any free port. */
   readonly port: number
@@ -28,7 +28,7 @@ export interface TcpOptions {
   /** The address on which others reach us; read for each hello, since the port may be known only after opening. */
   listeningAddress(): Address
   onStream(from: Address, bytes: Uint8Array): void
-  /** Frames sent to this address may be lost. Called in a later turn than the send. */
+  /** Reports that frames sent to this address may have been lost. Never called synchronously from a send. */
   onFailed(to: Address): void
   isKnownAddress(address: Address): boolean
   /** Errors of the listener, and errors thrown by the owner's handlers. */
@@ -36,7 +36,7 @@ export interface TcpOptions {
   readonly limits?: Partial<TcpLimits>
 }
 
-/** Rejects with an error that names the address if it cannot be bound; to try again, call it again. */
+/** Rejects with an error that includes the address if it cannot be bound. Safe to retry. */
 export async function openTcp(options: TcpOptions): Promise<TcpAdapter> {
   const limits = { ...TCP_LIMITS, ...options.limits }
   const server = net.createServer({ noDelay: true })
@@ -143,7 +143,7 @@ export class TcpAdapter implements Streams {
     return outbound
   }
 
-  /** Drops the peer unused for longest among those with an empty queue; false if there is none. */
+  /** Evicts the least recently used peer with an empty queue. Returns false if there is none. */
   #makeRoom(): boolean {
     let idlest: [Address, TcpOutbound] | undefined
     for (const entry of this.#outbounds) {
@@ -231,17 +231,17 @@ interface OutboundEvents {
 }
 
 /**
- * Sends frames to one peer: dials on demand, queues frames, and pauses after a failure.
+ * Sends frames to one peer, dialing on demand and backing off after a failure.
  *
- * All frames that the kernel has not taken yet are in one bounded queue. If the connection is lost, the whole queue has
- * failed, reported as one event. The next frame after the pause dials again; no frame is sent twice.
+ * Frames not yet written to the kernel are kept in a bounded queue. If the connection is lost, the whole queue fails
+ * and one event is reported. The first frame after the backoff redials. Frames are never resent.
  */
 class TcpOutbound {
   readonly #to: Address
   readonly #limits: TcpLimits
   readonly #counters: TcpCounters
   readonly #events: OutboundEvents
-  /** Frames sent but not yet taken by the kernel, oldest first. */
+  /** Frames not yet written to the kernel, oldest first. */
   #queue: QueuedFrame[]
   #queuedBytes: number
   #socket: net.Socket | undefined
@@ -274,7 +274,7 @@ class TcpOutbound {
     return this.#usedMs
   }
 
-  /** False if the frame is refused at once. */
+  /** Returns false if the peer is in backoff or its queue is full. */
   send(frame: Buffer, nowMs: number): boolean {
     if (nowMs < this.#restUntilMs) return false
     const { queueCountMax, queueBytesMax } = this.#limits
@@ -380,7 +380,10 @@ interface InboundEvents {
   /** The address on which the peer listens; undefined to reject the connection. */
   greet(hello: Buffer, remoteHost: string): Address | undefined
   onFrame(from: Address, frame: Buffer): void
-  /** The memory for the incomplete frame changed; false if all connections together hold too much. */
+  /**
+   * Reports a change in the memory held for a partial frame. Returns false if the total across connections is over the
+   * limit.
+   */
   onHeld(moreBytes: number): boolean
   onClosed(inbound: TcpInbound): void
 }
@@ -388,8 +391,8 @@ interface InboundEvents {
 type CloseReason = 'NoHello' | 'BadHello' | 'BadFrame' | 'SlowFrame' | 'HalfFrames' | 'Idle'
 
 /**
- * One accepted connection: a hello, then frames, until one side closes it. Before the hello only the size of a hello is accepted,
- * and no state outlives the connection.
+ * An accepted connection, which carries a hello and then frames until either side closes it. The first frame is limited
+ * to the size of a hello. No state outlives the connection.
  */
 class TcpInbound {
   readonly remoteHost: string
@@ -426,7 +429,7 @@ class TcpInbound {
     this.#halfSinceMs = undefined
     this.#heldBytes = 0
     socket.on('data', (chunk: Buffer) => this.#onData(chunk))
-    // After an error comes 'close', which is handled.
+    // 'close' follows every error and does the cleanup.
     socket.on('error', () => undefined)
     socket.on('close', () => this.#onClose())
   }

@@ -1,9 +1,9 @@
 /**
- * Gossip UDP [Adapter]: the UDP socket: sends and receives datagrams.
+ * The gossip datagram transport over a UDP socket.
  *
- * Steps that can fail for good (open, close) return a promise; other failures are counted. A failed bind makes the socket
- * unusable, so every opening creates a new one. Messages are read from the inner socket, since the promises of
- * dgram-as-promised lose datagrams that arrive between two of them.
+ * Opening and closing return promises. Other failures are only counted. A failed bind leaves the socket unusable, so
+ * each attempt creates a new one. Messages are read from the underlying socket, because dgram-as-promised loses
+ * datagrams that arrive between two awaited reads.
  */
 import { Buffer } from 'node:buffer'
 import type { RemoteInfo } from 'node:dgram'
@@ -17,7 +17,7 @@ import { isIpv6Literal, isLiteral, joinAddress, splitAddress } from './socket-ad
 const RECEIVE_BUFFER_BYTES = 1024 * 1024
 
 export interface UdpOptions {
-  /** A literal address to bind: `0.0.0.0`, `::`, or one interface. */
+  /** The IP address to bind: `0.0.0.0`, `::` or a specific interface. */
   readonly host: string
   /** 0 takes any free port. */
   readonly port: number
@@ -39,7 +39,7 @@ export interface UdpCounters {
   handlerErrors: number
 }
 
-/** Rejects with an error that names the address if it cannot be bound; to try again, call it again. */
+/** Rejects with an error that includes the address if it cannot be bound. Safe to retry. */
 export async function openUdp(options: UdpOptions): Promise<UdpAdapter> {
   const isIpv6 = isIpv6Literal(options.host)
   const socket = DgramAsPromised.createSocket({
@@ -59,7 +59,7 @@ export async function openUdp(options: UdpOptions): Promise<UdpAdapter> {
   }
 }
 
-/** Only literal addresses reach the socket, so no resolver and no later turn is needed. */
+/** Only IP addresses reach the socket, so skip the resolver and call back synchronously. */
 function asIs(
   host: string,
   _options: unknown,
@@ -78,7 +78,7 @@ export class UdpAdapter implements Datagrams {
   #isInTurn: boolean
   #closing: Promise<void> | undefined
 
-  /** @internal The types of the package must not name a package that is compiled into it. */
+  /** @internal The published type declarations must not reference a bundled dependency. */
   constructor(socket: SocketAsPromised, port: number, isIpv6: boolean, options: UdpOptions) {
     this.port = port
     this.counters = {
@@ -99,7 +99,7 @@ export class UdpAdapter implements Datagrams {
     try {
       socket.setRecvBufferSize(RECEIVE_BUFFER_BYTES)
     } catch {
-      // The system allows only a smaller buffer: bursts are lost earlier, which gossip tolerates.
+      // The OS limit is lower. Bursts will overflow the buffer sooner, which gossip tolerates.
     }
     socket.socket.on('error', (error) => {
       this.counters.socketErrors++

@@ -1,7 +1,6 @@
 /**
- * Wire ports [Data]: the hooks, limits and counters of the messenger. Every received packet increments exactly one counter,
- * `packetsOpened`, `handshakesReceived` or a reason for dropping it, so the figures add up, except for packets that wait for a
- * handshake.
+ * Hooks, limits and counters for the messenger. Every received packet increments exactly one of `packetsOpened`,
+ * `handshakesReceived` or a drop counter, so the totals add up, except for packets waiting for a handshake.
  */
 import type { MeshIdentity } from '../mesh-identity.ts'
 import type { Message, Sender } from '../messages.ts'
@@ -18,12 +17,9 @@ export interface MessengerHooks {
   receive(sender: Sender, message: Message, identity: MeshIdentity): void
   /** The mesh of this node. Default: none. */
   identity?(): MeshIdentity
-  /**
-   * Further messages for the datagram, at most `bytesLeft` as measured by `sizeOf`. Called once for each datagram with free
-   * space.
-   */
+  /** Returns messages to piggyback, up to `bytesLeft` as measured by `sizeOf`. Called once per datagram with free space. */
   takeBroadcasts(bytesLeft: number, sizeOf: (message: Message) => number): readonly Message[]
-  /** Is a member known at this address? */
+  /** True if a member is known at this address. */
   isKnownAddress(address: Address): boolean
   /** The id of the member at this address, if it understands packets sealed for one receiver. Default: no member does. */
   receiverAt?(to: Address): string | undefined
@@ -31,14 +27,14 @@ export interface MessengerHooks {
 
 export interface MessengerLimits {
   readonly rates: RateLimits
-  /** After this much work in one turn of the event loop, the other datagrams of the turn are dropped. */
+  /** Time budget per event loop iteration. Once it is spent, the iteration's remaining datagrams are dropped. */
   readonly turnBudgetMs: number
   /**
-   * At least this many datagrams per turn are read, whatever their time: on a busy machine a single one may exceed the
-   * budget. Node reads at most 32 per turn, so the budget applies to the rest.
+   * Minimum number of datagrams processed per iteration regardless of the budget, which a single one may exceed on a
+   * busy machine. Node.js reads at most 32 per iteration.
    */
   readonly turnDatagramsMin: number
-  /** Unknown addresses that sent requests without a key and may still get a reply. */
+  /** Maximum number of unknown, unauthenticated addresses tracked for the amplification limit. */
   readonly strangersCountMax: number
 }
 
@@ -80,7 +76,7 @@ export interface MessengerCounters {
   streamsSent: number
   streamBytesSent: number
   messagesSent: number
-  /** Those of the sent messages that were added to fill a datagram. */
+  /** The subset of `messagesSent` that was piggybacked. */
   broadcastsSent: number
   /** Messages not sent because the replies to an unknown address would exceed its requests. */
   repliesWithheld: number

@@ -1,5 +1,5 @@
 /**
- * Cache error [Data]: why a call of the client has failed, and whether it may have changed data.
+ * The client's error type. Describes why a call failed and whether it may have changed data.
  */
 import type { Outcome } from './api.ts'
 

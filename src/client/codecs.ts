@@ -1,6 +1,6 @@
 /**
- * Codecs [Table]: how the client turns values into bytes and back. No codec adds a mark of its own, so programs in other
- * languages can read and write the same keys.
+ * The client's value codecs. None adds its own framing or marker, so applications in other languages can share the same
+ * keys.
  */
 import { isUtf8 } from 'node:buffer'
 import { addExtension, Packr } from 'msgpackr'
@@ -10,7 +10,7 @@ import { isLeased } from './lease.ts'
 
 export interface CodecRow {
   readonly name: string
-  /** Undefined: the codec has no form for this value. */
+  /** Returns undefined if the codec cannot represent the value. */
   encode(value: unknown): string | Uint8Array | undefined
   decode(bytes: Buffer): unknown
 }
@@ -28,12 +28,12 @@ const CODECS: readonly CodecRow[] = [
   },
   { name: 'msgpack', encode: (value) => msgpack().pack(value), decode: (bytes) => msgpack().unpack(bytes) },
   { name: 'text', encode: unchanged, decode: (bytes) => bytes.toString() },
-  // A copy: the callers of one `wrap` must not share a buffer.
+  // Copy, so that callers sharing one `wrap` result do not share a buffer.
   { name: 'bytes', encode: unchanged, decode: (bytes) => Buffer.from(bytes) },
 ]
 
 function newPackr(): Packr {
-  // msgpackr would store one byte for each element, followed by whatever its buffer holds.
+  // Refuse other typed arrays: msgpackr would store one byte per element, followed by stale buffer contents.
   const WideArray = {
     [Symbol.hasInstance]: (value: unknown) => ArrayBuffer.isView(value) && !(value instanceof Uint8Array),
   }
@@ -64,7 +64,7 @@ export function codecOf(codec: Codec): CodecRow {
   return row
 }
 
-/** Bytes are copied both ways: the codec may use its buffer again, and may keep or change what it gets. */
+/** Copies bytes in both directions, because the codec may reuse its output buffer and keep or modify its input. */
 function customRow(codec: CustomCodec): CodecRow {
   if (
     typeof codec.name !== 'string' ||

@@ -1,6 +1,6 @@
 /**
- * Command specs [Rule]: finds the first key of a command, and whether it writes or blocks. The facts come from the reply to
- * COMMAND, so the client also routes commands that are newer than itself.
+ * Determines a command's first key and whether it writes or blocks. The metadata comes from the server's COMMAND reply,
+ * so the client can also route commands added after its release.
  */
 import type { CommandArgument } from './api.ts'
 import { CacheError } from './cache-error.ts'
@@ -28,7 +28,7 @@ export interface Nature {
   readonly access: Access
   readonly key: CommandArgument | undefined
   readonly blockMs?: number
-  /** True: the command uses no key but `key`. */
+  /** True if `key` is the command's only key. */
   readonly isOneKey?: boolean
   /** True for a read that any owner of its keys can answer. */
   readonly suitsReplica?: boolean
@@ -40,7 +40,7 @@ export interface Nature {
 const STATEFUL =
   /^(?:multi|exec|discard|(?:un)?watch|[ps]?(?:un)?subscribe|monitor|select|hello|auth|reset|quit|readonly|readwrite|client\|(?:reply|tracking|caching|maint_notifications)|mesh\|(?:consistency|scope|trace))$/
 
-/** Reads that depend on their node: cursors, scripts, the access times of keys, and subcommands such as those of OBJECT. */
+/** Reads that depend on node-local state: cursors, scripts, key access times, and subcommands such as those of OBJECT. */
 const BOUND_TO_PRIMARY = /scan$|^eval|^fcall|^touch$|\|/
 
 export class CommandSpecs {
@@ -89,7 +89,7 @@ function blockMsOf(name: string, words: Words): number {
   return block < streams ? orForever(Number(words[block + 1])) : 0
 }
 
-/** The number of words if the keyword is missing. */
+/** Returns `args.length` if the keyword is missing. */
 function indexOf(keyword: string, words: Words, from: number): number {
   const at = words.findIndex((word, i) => i >= from && textOf(word).toUpperCase() === keyword)
   return at === -1 ? words.length : at

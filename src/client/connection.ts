@@ -1,10 +1,11 @@
 /**
- * Connection [Adapter]: one socket of the client. Requests of one round of the event loop leave in one write.
+ * One client connection to a node. Requests made in the same event loop iteration are batched into one write.
  *
  *   connecting -> ready -> retired (sends nothing more, waits for replies) -> closed
  *
- * A request is written only after the handshake, and only while the socket has room. Until then it has certainly not run,
- * and can go to another node. The password is written only after the node has named itself: its address may have passed to a stranger.
+ * A request is written only after the handshake and while the socket has no backpressure. Until then it has definitely
+ * not run and can be sent to another node. The password is sent only after the node has identified itself, because its
+ * address may have been reassigned to another server.
  */
 import type net from 'node:net'
 import { type Failure, failureOf } from './outcomes.ts'
@@ -13,7 +14,7 @@ import { ErrorReply, type ReplyListener, ReplyReader } from './reply-reader.ts'
 import { payloadOf, type Request, type Words } from './request.ts'
 import { addressOf, type Endpoint, type Settings } from './settings.ts'
 
-/** The time that a node gets to answer is counted in ticks, so that a pause of this process does not look like a silent node. */
+/** Node timeouts are counted in ticks, so that a stall of this process is not mistaken for an unresponsive node. */
 export const TICK_MS = 20
 /** Two seconds. */
 const SILENT_TICKS = 100
@@ -35,7 +36,7 @@ export interface ConnectionParts {
   readonly levels: string
   readonly requests: RequestListener
   onReady(nodeId: string): void
-  /** The node should get no requests for now. */
+  /** Called when the node should temporarily receive no requests. */
   onDown(message: string): void
   onClosed(): void
 }
@@ -47,10 +48,10 @@ export class Connection implements ReplyListener {
   readonly #socket: net.Socket
   readonly #connectTimer: NodeJS.Timeout
   #unsent: Request[] = []
-  /** Requests in the order of their replies, from `#first` on. Null: nobody needs that reply. */
+  /** Requests awaiting replies, in order, starting at `#first`. A null entry discards its reply. */
   #sent: (Request | null)[] = []
   #first = 0
-  /** The replies so far to the handshake, or to a request of several commands. */
+  /** Replies collected so far for the handshake or a multi-command request. */
   #replies: unknown[] = []
   readonly #handshake: readonly Words[]
   #awaitsId: boolean
@@ -101,21 +102,21 @@ export class Connection implements ReplyListener {
   }
 
   send(request: Request): void {
-    // By the end of the round, the callers that other sockets have woken have added their requests too.
+    // Flush at the end of the event loop iteration, to include requests from callers woken by other sockets.
     if (this.#unsent.push(request) === 1) setImmediate(this.#flush)
   }
 
-  /** Forgets requests whose time is over, and notices a silent node. */
+  /** Drops timed-out requests and detects an unresponsive node. */
   tick(): void {
     this.#unsent = this.#unsent.filter(({ isSettled }) => !isSettled)
     if (this.#sent.length === 0) return
     if (this.state === 'retired' || this.#isBlocked) {
-      // Closing also ends a blocking command, which would otherwise pop an element for nobody.
+      // Closing also cancels a blocking command, which could otherwise pop an element that no caller receives.
       if (this.#owed().length === 0) this.close()
     } else if (++this.#silentTicks >= SILENT_TICKS) this.#onSilence()
   }
 
-  /** Hands back the requests that have not left, and closes after the last reply. */
+  /** Returns unsent requests to the dispatcher, and closes after the last reply. */
   retire(message = this.#describe('the connection was replaced')): void {
     if (!this.isUsable) return
     this.state = 'retired'
@@ -172,7 +173,7 @@ export class Connection implements ReplyListener {
 
   #failureOf(request: Request, { message }: ErrorReply): Failure {
     if (this.#isNodeLeaving && message.startsWith(UNBLOCKED)) {
-      // The command begins its wait anew at the next node.
+      // The command's blocking timeout restarts on the next node.
       if (!request.hasOwnTimeout) request.dueMs += request.blockMs
       return { message, mayHaveRun: false, isTransient: true }
     }
@@ -232,7 +233,7 @@ export class Connection implements ReplyListener {
     socket.uncork()
   }
 
-  /** The node may only be busy, so writes wait for their replies. Reads are also sent elsewhere: the first reply counts. */
+  /** The node may just be busy, so writes keep waiting. Reads are hedged to another node, and the first reply wins. */
   #onSilence(): void {
     const message = this.#describe('the node is unresponsive')
     const reads = this.#owed().filter(({ access, hedgesLeft }) => access === 'read' && hedgesLeft > 0)
@@ -248,7 +249,7 @@ export class Connection implements ReplyListener {
 
   #lose(reason: string): void {
     const message = this.#describe(reason)
-    // A healthy node closes idle connections too (the directive `timeout`).
+    // A healthy node also closes idle connections (the `timeout` directive).
     if (this.state === 'connecting' || (this.state === 'ready' && !this.isIdle)) this.#parts.onDown(message)
     this.close(message)
   }
@@ -267,7 +268,7 @@ export class Connection implements ReplyListener {
   }
 }
 
-/** MYID comes last, so the notice of a node that is already leaving arrives before the connection is ready. */
+/** MYID comes last, so that a leaving node's MOVING notification arrives before the connection is ready. */
 function handshakeOf({ levels, settings }: ConnectionParts): Words[] {
   const { database, password, username } = settings
   return [
@@ -275,7 +276,7 @@ function handshakeOf({ levels, settings }: ConnectionParts): Words[] {
     ...(database === 0 ? [] : [['SELECT', database]]),
     ...(levels === '' ? [] : [['MESH', 'CONSISTENCY', ...levels.split(' ')]]),
     ...(settings.nearCache === undefined ? [] : [['CLIENT', 'TRACKING', 'ON', 'OPTIN']]),
-    // Without UNBLOCK, a leaving node would close the connection under a blocking command, and leave its outcome open.
+    // Without UNBLOCK, a leaving node would disconnect during a blocking command, leaving its outcome unknown.
     ['CLIENT', 'MAINT_NOTIFICATIONS', 'ON', 'MOVING-ENDPOINT-TYPE', 'none', 'UNBLOCK'],
     ['MESH', 'MYID'],
   ]

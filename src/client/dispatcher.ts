@@ -1,8 +1,8 @@
 /**
- * Dispatcher [Adapter]: owns each request from its call to its result: limits, deadline, retries and outcome.
+ * Manages each client request from submission to completion: admission limits, deadline, retries and outcome.
  *
- * A request is sent again only if it has certainly not run, if it only reads, or if the caller has declared it idempotent.
- * One timer serves all deadlines and retries, and runs only while there are requests.
+ * A request is retried only if it has definitely not run, is read-only, or was declared idempotent. A single timer
+ * drives all deadlines and retries, and runs only while requests are pending.
  */
 import type { RequestOptions } from './api.ts'
 import { CacheError } from './cache-error.ts'
@@ -27,7 +27,10 @@ const LATE = 'TIMEOUT no reply within the call timeout'
 const BACKOFF_MS_MAX = 500
 const REFRESH_AFTER_FAILURE_MS = 100
 const REFRESH_WHILE_FORWARDED_MS = 1000
-/** A read goes to the primary after this time, or half of its own: a frozen replica counts as down only much later. */
+/**
+ * A replica read falls back to the primary after this time or half its timeout, because a stalled replica is marked
+ * down much later.
+ */
 const REPLICA_WAIT_MS = 200
 const ABOVE_ONE = /READ (?:quorum|all)/
 
@@ -38,9 +41,9 @@ export class Dispatcher implements RequestListener {
   readonly #connections = new Set<Connection>()
   readonly #pending = new Set<Request>()
   readonly #replicaReads: ReplicaReads | undefined
-  /** The requests of discovery: each is for one node, and no limit counts it. */
+  /** Each discovery request targets a specific node and is exempt from the limits. */
   readonly #own = new Set<Request>()
-  /** The clock of those requests. It stands still when this process does. */
+  /** Tick-based clock for discovery deadlines. Does not advance while this process is stalled. */
   #tickedMs = 0
   #pendingBytes = 0
   #blockingCount = 0
@@ -54,7 +57,7 @@ export class Dispatcher implements RequestListener {
       if (lostId !== undefined) this.ring.markDown(lostId)
       this.#lastDown = message
       this.discovery.refreshIn(REFRESH_AFTER_FAILURE_MS)
-      // The application's code must not run in the middle of a change of state.
+      // Defer the callback, so that application code does not run in the middle of a state change.
       queueMicrotask(() => settings.onError(new CacheError(message)))
     }
     this.#settings = settings
@@ -121,9 +124,9 @@ export class Dispatcher implements RequestListener {
     if (request.isOpen && !request.isIdempotent) return this.#reject(request, message)
     const backoffMs = Math.min(BACKOFF_MS_MAX, TICK_MS * (2 ** request.failures++ - 1))
     request.retryMs = performance.now() + backoffMs * (0.5 + Math.random() / 2)
-    // An attempt just before the deadline would turn a certain refusal into an open outcome.
+    // Retrying just before the deadline could turn a definite failure into an unknown outcome.
     if (request.retryMs + backoffMs > request.dueMs) this.#reject(request, message)
-    // What never left goes to the next node at once, so that later calls do not overtake it.
+    // Reroute an unsent request immediately, so that later calls do not overtake it.
     else if (request.failures === 1 && message.startsWith('UNREACHABLE')) this.#send(request)
   }
 
@@ -146,7 +149,7 @@ export class Dispatcher implements RequestListener {
       const request = new Request([words], resolve, reject)
       request.levels = levels
       request.dueMs = this.#tickedMs + connectTimeoutMs + timeoutMs
-      // At the start there may be no other node to ask.
+      // During bootstrap there may be no other node to query.
       if (!this.discovery.hasRing) request.hedgesLeft = 0
       this.#own.add(request)
       this.#startTicking()
@@ -191,7 +194,10 @@ export class Dispatcher implements RequestListener {
     return true
   }
 
-  /** A copy of the read takes the usual route. The reply of the replica no longer counts: it may show a later write. */
+  /**
+   * Resends a replica read via the normal route. The replica's reply is then ignored, because it may reflect a later
+   * write.
+   */
   #recall(read: Request): void {
     const copy = Object.assign(new Request([], read.resolve, read.reject), read, { isSent: false })
     this.#pending.add(copy)
@@ -201,8 +207,8 @@ export class Dispatcher implements RequestListener {
   }
 
   #startTicking(): void {
-    // Sockets are read between the two, so replies that came while this process stood still are in time. The time is taken
-    // before that: a call that is made in between has not been sent yet.
+    // Sockets are polled between the timer and setImmediate, so replies that arrived during a stall do not time out.
+    // The time is read before polling, because a call made in between has not been sent yet.
     this.#timer ??= setInterval(() => setImmediate(this.#tick, performance.now()), TICK_MS)
   }
 
@@ -230,11 +236,11 @@ export class Dispatcher implements RequestListener {
     if (this.#settle(request)) request.reject(new CacheError(message, isOpen ? 'open' : 'not-done'))
   }
 
-  /** False: the request has its result already. */
+  /** Returns false if the request was already settled. */
   #settle(request: Request): boolean {
     if (request.isSettled) return false
     request.isSettled = true
-    // A connection keeps the request until its late reply has come.
+    // Free the payload, because the connection retains the request until its late reply arrives.
     request.payload = ''
     if (!this.#pending.delete(request)) return this.#own.delete(request)
     this.#replicaReads?.onSettled(request)
@@ -249,14 +255,14 @@ export function overloaded(limit: string): CacheError {
   return new CacheError(`OVERLOADED the client has reached its limit ${limit}: nothing was sent`)
 }
 
-/** A mesh in trouble must not get requests from every client at every node. */
+/** Limits the nodes queried per refresh, so that clients do not flood a degraded mesh. */
 const QUERIED_MAX = 3
 
 type Send = (pool: NodePool, words: Words) => Promise<unknown>
 
 /**
- * Reads the ring from the first seed that answers, and then again and again from any known node. So the client outlives all its
- * seeds. Each refresh also probes the nodes that are down.
+ * Loads the ring from the first seed that replies, then refreshes it periodically from any known node, so the client
+ * keeps working after all its seeds are gone. Each refresh also probes the nodes that are down.
  */
 class Discovery {
   hasRing = false
@@ -278,13 +284,13 @@ class Discovery {
     this.#refreshMs = refreshMs
   }
 
-  /** Returns the commands of the mesh. */
+  /** Loads the initial ring and returns the mesh's COMMAND metadata. */
   async bootstrap(): Promise<CommandInfo[]> {
     const answers = this.#ring.seeds.map((seed) =>
       Promise.all([this.#viewOf(seed), this.#send(seed, ['COMMAND']).then(commandsOf)]),
     )
     const [view, commands] = await Promise.any(answers).catch(({ errors }: { errors: CacheError[] }) => {
-      // A wrong password says more than a seed that is down.
+      // An error such as a wrong password is more informative than an unreachable seed.
       const refusal = errors.find(({ code }) => code !== 'UNREACHABLE')
       throw refusal ?? new CacheError(errors.map(({ message }) => message).join('; '))
     })
@@ -315,7 +321,7 @@ class Discovery {
     if (this.#isReading) return
     this.#isReading = true
     for (const pool of this.#ring.inTurn().slice(0, QUERIED_MAX)) {
-      // The pool reports a node that does not answer.
+      // The pool already reports unreachable nodes.
       const view = await this.#viewOf(pool).catch(() => undefined)
       if (this.#isClosed) return
       if (!view?.isOk) continue

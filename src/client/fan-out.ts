@@ -1,6 +1,6 @@
 /**
- * Fan-out [Adapter]: splits a command over several keys by primary, sends all parts at once, and joins their replies. Each part
- * is retried alone, so a part that is done never runs twice.
+ * Splits a multi-key command by primary, sends the parts concurrently and merges their replies. Each part is retried
+ * independently, so a completed part never runs twice.
  */
 import type { CommandArgument, Outcome, RequestOptions } from './api.ts'
 import { CacheError } from './cache-error.ts'
@@ -9,7 +9,7 @@ import { type Access, textOf, type Words } from './request.ts'
 
 interface Part {
   readonly words: CommandArgument[]
-  /** For each key of the part, its number among the keys of the whole command. */
+  /** The index of each of this part's keys among the keys of the original command. */
   readonly places: number[]
 }
 
@@ -41,7 +41,7 @@ const SPLITS: Readonly<Record<string, Split>> = {
 
 const splitOf = (words: Words): Split | undefined => SPLITS[textOf(words[0]!).toUpperCase()]
 
-/** A command with a wrong number of arguments stays whole, so that the node refuses all of it. */
+/** A command with the wrong number of arguments is not split, so that the node refuses all of it. */
 export function canFanOut(words: Words): boolean {
   const split = splitOf(words)
   return split !== undefined && words.length > 1 && (words.length - 1) % split.wordsPerKey === 0
@@ -57,7 +57,7 @@ export async function fanOut<T>(
   const { access, join, suitsReplica = false, wordsPerKey } = splitOf(words)!
   const byNode = new Map<unknown, Part>()
   for (let at = 1; at < words.length; at += wordsPerKey) {
-    // Without a primary too, each key takes its usual route. Otherwise it could overtake an earlier call.
+    // Use each key's normal route even if its primary is unavailable. Otherwise it could overtake an earlier call.
     const node = ring.route(ring.slotOf(words[at]), 0)
     let part = byNode.get(node)
     if (part === undefined) byNode.set(node, (part = { words: [words[0]!], places: [] }))
@@ -74,7 +74,7 @@ export async function fanOut<T>(
   return join(await (access === 'read' ? Promise.all(replies) : allWrites(replies, keysOf)), parts) as T
 }
 
-/** Waits for every part. After a failure the whole is `not-done` only if each part is. */
+/** Waits for every part. On failure, the overall outcome is `not-done` only if every part's is. */
 export async function allWrites(
   parts: readonly Promise<unknown>[],
   keysOf: (part: number) => string[],

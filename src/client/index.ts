@@ -1,6 +1,6 @@
 /**
- * Client [Adapter]: `createClient`, the SDK for Node.js. Its methods turn values into commands. The dispatcher sends each
- * command to the primary of its key (docs/use/sdk.md).
+ * Entry point of the Node.js SDK (docs/use/sdk.md). The client's methods build commands, which the dispatcher sends to
+ * the primary of their key.
  */
 /// <reference types="node" preserve="true" />
 /// <reference lib="esnext.disposable" preserve="true" />
@@ -34,7 +34,7 @@ export { CacheError }
 
 const CONDITIONS = { absent: 'NX', present: 'XX' }
 
-/** Resolves when one of the seeds has described its mesh. Rejects if none does. */
+/** Resolves once a seed has returned the mesh topology. Rejects if none does. */
 export async function createClient(options: ClientOptions): Promise<CacheClient> {
   const given = settingsOf(options)
   const settings = { ...given, connect: given.isTls ? await tlsConnector(given.tls) : connectPlain }
@@ -162,12 +162,13 @@ class MeshClient implements CacheClient {
       ['GET', key],
     ]
     const value = await this.#dispatcher.submit<Buffer | null>(commands, nature, options, true)
-    // An invalidation names the bytes of a key, and half of a surrogate pair has none of its own.
+    // Invalidations identify keys by their bytes, so do not cache a key that does not round-trip through UTF-8 (a lone
+    // surrogate).
     if (Buffer.from(key).toString() === key) cache.fill(key, entry, value)
     return value
   }
 
-  /** Also checks the options. */
+  /** Also validates the options. */
   #codecOf(options: ValueOptions | undefined): CodecRow {
     checkOptions(options)
     return options?.codec === undefined ? this.#codec : codecOf(options.codec)

@@ -1,13 +1,13 @@
 /**
- * Lease [Rule]: the right of one client to compute the value of a key, as in memcached. The lease lies in the key itself,
- * behind the old value. So a SET or DEL by any client revokes it, and the result of its holder is not stored.
+ * Implements memcached-style leases, which give one client the right to compute a key's value. The lease is appended to
+ * the key's old value, so a SET or DEL from any client revokes it and the holder's result is not stored.
  *
- *   old value | token (32) | end of the lease (16) | expiry of the old value, 0 without one (16) | mark (16)
+ *   old value | token (32) | lease expiry (16) | old value's expiry, 0 if no old value (16) | marker (16)
  *
- * Times are milliseconds on the clock of the primary. A stored result is a plain value again.
+ * Times are in milliseconds on the primary's clock. The result is stored as a plain value.
  */
 
-/** The first byte occurs in no UTF-8 text. */
+/** The first byte never occurs in valid UTF-8. */
 const MARK = '\xc1hypercache-wrap'
 const LEASE_BYTES = 80
 const TIME_BYTES = 16
@@ -18,8 +18,8 @@ export type LeaseReply = 'ok' | 'stored' | 'taken' | 'lost'
 export type LeaseStep = 'acquire' | 'renew' | 'store' | 'release'
 
 /**
- * The arguments are the step, the token, and then:  acquire leaseMs staleMs | renew leaseMs | store ttlMs value | release.
- * Each step may run twice without harm.
+ * The arguments are the step, the token and the step's own arguments: `leaseMs staleMs` for acquire, `leaseMs` for
+ * renew, `ttlMs value` for store, and none for release. Every step is idempotent.
  */
 export const LEASE_SCRIPT = `
 local key, step, token, ms = KEYS[1], ARGV[1], ARGV[2], ARGV[3]
@@ -59,7 +59,10 @@ export function isLeased(stored: Buffer): boolean {
   )
 }
 
-/** The value without its lease. A lease can keep the key beyond the expiry of its old value, which then does not count. */
+/**
+ * Strips the lease from a stored value. Returns null if the old value has expired and only the lease keeps the key
+ * alive.
+ */
 export function valueIn(stored: Buffer | null, wallMs: () => number): Buffer | null {
   if (stored === null || !isLeased(stored)) return stored
   const end = stored.length - MARK.length

@@ -1,8 +1,9 @@
 /**
- * Near cache [Machine]: the values that `get` has read, kept in this process until a node says that they have changed (CLIENT TRACKING).
+ * An in-process LRU cache of `get` results, invalidated by the server through CLIENT TRACKING.
  *
- * An entry is made when its read leaves, and filled by the reply. An invalidation between the two removes it, so that reply is not
- * kept: it may be older than the change. When a connection ends, its invalidations end too, so all entries go.
+ * An entry is created when its read is sent and filled by the reply. An invalidation in between removes the entry, so
+ * the possibly stale reply is not cached. When a tracking connection closes, its invalidations stop, so the whole cache
+ * is cleared.
  */
 
 import { QueueMap } from '../scheduling/queue-map.ts'
@@ -11,19 +12,19 @@ import type { Words } from './request.ts'
 export interface NearCacheLimits {
   readonly maxKeys: number
   readonly maxBytes: number
-  /** A node that has frozen sends no invalidations, and is noticed only some seconds later. */
+  /** Bounds staleness: a stalled node sends no invalidations and takes several seconds to detect. */
   readonly maxAgeMs: number
 }
 
 export interface NearEntry {
-  /** Undefined: the read is under way. Null: the key does not exist. */
+  /** Undefined while the read is in flight. Null if the key does not exist. */
   value: Buffer | null | undefined
   readonly untilMs: number
 }
 
 export class NearCache {
   readonly #limits: NearCacheLimits
-  /** The one that was used longest ago comes first. */
+  /** Least recently used first. */
   readonly #entries = new QueueMap<string, NearEntry>()
   #bytes = 0
 
@@ -31,7 +32,7 @@ export class NearCache {
     this.#limits = limits
   }
 
-  /** Undefined: the key must be read. The bytes belong to the cache. */
+  /** Returns undefined on a miss. The returned buffer belongs to the cache. */
   get(key: string, nowMs: number): Buffer | null | undefined {
     const entry = this.#entries.get(key)
     if (entry?.value === undefined || nowMs >= entry.untilMs) return undefined
@@ -40,7 +41,7 @@ export class NearCache {
     return entry.value
   }
 
-  /** Call it before the read leaves. Reads of one key share an entry. */
+  /** Call before sending the read. Concurrent reads of a key share one entry. */
   expect(key: string, nowMs: number): NearEntry {
     const known = this.#entries.get(key)
     if (known !== undefined && nowMs < known.untilMs) return known
@@ -54,12 +55,12 @@ export class NearCache {
   fill(key: string, entry: NearEntry, value: Buffer | null): void {
     if (this.#entries.get(key) !== entry || entry.value !== undefined) return
     if (value !== null && value.length > this.#limits.maxBytes / 2) return this.#remove(key)
-    // A part of a pooled buffer would keep all of it alive.
+    // Copy to an unpooled buffer, because a slice would pin the whole underlying allocation.
     entry.value = value && Buffer.from(new Uint8Array(value).buffer)
     this.#grow(value?.length ?? 0)
   }
 
-  /** The second part of an invalidation message: names, or null for all keys. */
+  /** Applies the payload of an invalidation message: a list of keys, or null for all keys. */
   invalidate(names: unknown): void {
     if (Array.isArray(names)) for (const name of names) this.#remove(String(name))
     else {
@@ -68,7 +69,7 @@ export class NearCache {
     }
   }
 
-  /** A write of this client may take another connection than the read did. Any of its words may be a key. */
+  /** Invalidates locally, because the write may use a different connection than the read did. Any argument may be a key. */
   onWrite(commands: readonly Words[]): void {
     for (const words of commands) for (const word of words) if (typeof word === 'string') this.#remove(word)
   }

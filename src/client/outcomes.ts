@@ -1,5 +1,6 @@
 /**
- * Outcomes [Rule]: what an error reply says about its request. This is the client's side of the contract in refusals.ts.
+ * Classifies error replies by whether the request may have run and whether a retry may succeed. This is the client side
+ * of the contract in refusals.ts.
  */
 import * as refusals from '../routing/forwarding/refusals.ts'
 import type { Access } from './request.ts'
@@ -15,7 +16,7 @@ const TRANSIENT = /^(?:TRYAGAIN|LOADING|CLUSTERDOWN|NOREPLICAS|MOVED|BUSY|TIMEOU
 const OPEN = /^(?:TIMEOUT |ERR internal error)/
 const DISCARDED = 'EXECABORT Transaction discarded because of: '
 
-/** A script can write and then reply with any code. So only the node's own sentences prove that it has not run. */
+/** A script can write and then return any error code, so only the node's exact error messages prove that it did not run. */
 const BEFORE_SCRIPT =
   /^(?:NOSCRIPT No matching script|BUSY Redis is busy|MOVED \d+ \S+$|ERR Error compiling script|ERR Function not found$)/
 

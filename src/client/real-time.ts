@@ -1,6 +1,6 @@
 /**
- * Real time [Adapter]: the timers and the clock of the client. The tests of an application replace the global ones by fakes, with
- * which no call would be repeated or time out.
+ * Re-exports the real timers and clock. Application tests often replace the globals with fakes, which would stop the
+ * client's retries and timeouts.
  */
 export { performance } from 'node:perf_hooks'
 export { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers'

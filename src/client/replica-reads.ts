@@ -1,15 +1,15 @@
 /**
- * Replica reads [Machine]: keeps the reads that go to replicas in order with the writes of the same client, which take another
- * connection. A read stays at the primary while a write of its slot is unanswered. A write never waits for a replica: it recalls
- * the unanswered reads of its slot, which then go to the primary ahead of it.
+ * Keeps a client's replica reads ordered with its writes, which use a different connection. A read goes to the primary
+ * while a write to its slot is in flight. A write never waits for a replica: in-flight replica reads of its slot are
+ * rerouted to the primary ahead of it.
  */
 import type { Request } from './request.ts'
 
-/** Stands for the slots of a request that may use several keys. */
+/** Wildcard slot for requests that may use several keys. */
 const ANY_SLOT = -1
 
 export class ReplicaReads {
-  /** The unanswered requests by slot. No set is empty. */
+  /** In-flight requests by slot. Empty sets are removed. */
   readonly #reads = new Map<number, Set<Request>>()
   readonly #writes = new Map<number, Set<Request>>()
   readonly #recall: (read: Request) => void
@@ -18,7 +18,7 @@ export class ReplicaReads {
     this.#recall = recall
   }
 
-  /** Call before the request is sent. A blocking write has a connection of its own, so it has no order to keep. */
+  /** Call before sending the request. Blocking writes use dedicated connections and have no ordering guarantee. */
   onSubmit(request: Request): void {
     if (request.access === 'read' || request.blockMs > 0) return
     addTo(this.#writes, request)

@@ -1,8 +1,9 @@
 /**
- * Reply reader [Machine]: turns a stream of RESP3 bytes into values. The client needs RESP3 for the notice of a leaving node,
- * and redis-parser reads only RESP2.
+ * A streaming RESP3 reply parser. The client needs RESP3 for push notifications from a leaving node, and redis-parser
+ * supports only RESP2.
  *
- * The reader goes on where the last chunk ended, so a long reply is read once. It allocates only for bytes that have arrived.
+ * Parsing resumes where the last chunk ended, so a long reply is parsed once. Memory is allocated only for bytes
+ * actually received.
  */
 
 const LINE_BYTES_MAX = 1024 * 1024
@@ -15,7 +16,7 @@ const FORMAT_BYTES = 4
 export class ErrorReply extends Error {}
 
 export interface ReplyListener {
-  /** Should the strings of the reply that is being read stay bytes? */
+  /** True if strings in the current reply should be returned as bytes. */
   wantsBytes(): boolean
   onReply(reply: unknown): void
   onPush(push: unknown[]): void
@@ -63,7 +64,10 @@ export class ReplyReader {
     }
   }
 
-  /** Returns the end of the element. If that lies beyond the bytes, nothing was read. */
+  /**
+   * Parses one element and returns its end offset. An offset past the buffer means that it is incomplete and was not
+   * consumed.
+   */
   #element(bytes: Buffer, at: number): number {
     let lineEnd = at
     while (lineEnd < bytes.length && bytes[lineEnd] !== CR) lineEnd++

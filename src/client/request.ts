@@ -1,5 +1,5 @@
 /**
- * Request [Data]: one command or transaction on its way through the client, and its form in the protocol.
+ * The state of one client request (a command or transaction) and its RESP encoding.
  */
 import type { CommandArgument } from './api.ts'
 import { CacheError } from './cache-error.ts'
@@ -11,7 +11,7 @@ export type Access = 'read' | 'write' | 'script'
 export const NO_SLOT = -1
 
 export class Request {
-  /** Text if no argument is binary: texts are joined much faster than buffers. */
+  /** A string unless an argument is binary, because strings concatenate much faster than buffers. */
   payload: string | Buffer
   readonly bytes: number
   readonly replyCount: number
@@ -19,7 +19,7 @@ export class Request {
   readonly reject: (error: CacheError) => void
   access: Access = 'read'
   slot = NO_SLOT
-  /** False: it may use keys of other slots too. */
+  /** If false, the request may also use keys in other slots. */
   isOneKey = false
   levels = ''
   traceparent: string | undefined
@@ -31,10 +31,10 @@ export class Request {
   blockMs = 0
   dueMs = 0
   hasOwnTimeout = false
-  /** Infinity while a connection has the request, except for a read at a replica. */
+  /** When to retry. Infinity while the request is assigned to a connection, except for replica reads. */
   retryMs = Number.POSITIVE_INFINITY
   failures = 0
-  /** How often a read may still go to a further node because its node is silent. The read itself may be what is slow. */
+  /** How many more times a read may be hedged to another node. Limited, because the read itself may be what is slow. */
   hedgesLeft = 2
   /** The current attempt was written to a socket. */
   isSent = false
@@ -54,7 +54,7 @@ export class Request {
 /** As MESH MAXLENGTHS returns them. */
 export type LengthLimits = Readonly<Record<'client-query-buffer-limit' | 'proto-max-bulk-len', string>>
 
-/** Beyond these limits a node closes the connection, which would leave the outcome of other writes open. */
+/** A node closes the connection when these limits are exceeded, which would leave the outcome of other writes unknown. */
 export function checkLength(commands: readonly Words[], bytes: number, limits: LengthLimits): void {
   if (bytes > Number(limits['client-query-buffer-limit']))
     throw new CacheError("INVALID the request is longer than the server's client-query-buffer-limit")
@@ -68,7 +68,7 @@ export function checkLength(commands: readonly Words[], bytes: number, limits: L
     throw new CacheError("INVALID a value is longer than the server's proto-max-bulk-len")
 }
 
-/** Copies binary arguments, so the caller may reuse them at once. */
+/** Copies binary arguments, so the caller may reuse them immediately. */
 export function payloadOf(commands: readonly Words[]): string | Buffer {
   const pieces: Uint8Array[] = []
   let text = ''

@@ -1,6 +1,6 @@
 /**
- * Ring [Machine]: the client's view of the mesh: its nodes, the owners of each slot, and the node to send a request to.
- * Any node forwards any request, so an outdated view costs time, but never gives a wrong answer.
+ * The client's routing table: the nodes, the owners of each slot and the connection pools. Any node can forward any
+ * request, so a stale table adds latency but never produces a wrong result.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { KeyGroups } from '../store/index/key-groups.ts'
@@ -11,7 +11,7 @@ import { addressOf, type Endpoint, type Settings } from './settings.ts'
 import type { Shard } from './view.ts'
 
 const SHORT_KEY_BYTES = 1024
-/** Each third attempt goes through any node: the known primary may be cut off from its mesh. */
+/** Every third attempt goes through an arbitrary node, in case the known primary is partitioned from the mesh. */
 const DETOUR_EVERY = 3
 
 export class Ring {
@@ -53,7 +53,7 @@ export class Ring {
     for (const [name, pool] of former) if (!members.has(name)) pool.retire()
   }
 
-  /** A node may be known as a seed and as a member. Requests must not go from one of its addresses to the other. */
+  /** A node may be known both as a seed and as a member. Mark both, so that requests do not fail over to the same node. */
   markDown(nodeId: string): void {
     for (const pool of this.pools) if (pool.nodeId === nodeId) pool.state = 'down'
   }
@@ -66,13 +66,13 @@ export class Ring {
     return this.#groups.slotOf(this.#keyBytes, 0, this.#keyBytes.write(text))
   }
 
-  /** Undefined: the client knows no primary that it can reach. */
+  /** Returns undefined if no reachable primary is known. */
   primaryOf(slot: number): NodePool | undefined {
     const primary = slot !== NO_SLOT && this.#parts.settings.isDirect ? this.#owners[slot]![0] : undefined
     return primary?.state === 'down' ? undefined : primary
   }
 
-  /** The owners of a slot take turns. Undefined: it is the turn of the primary, or of a replica that is not known to be up. */
+  /** Picks a slot's owners round-robin. Returns undefined if that yields the primary or a replica not known to be up. */
   nextReplicaOf(slot: number): NodePool | undefined {
     const owners = this.#owners[slot]!
     const rank = this.#readTurn++ % owners.length
@@ -81,13 +81,13 @@ export class Ring {
     return replica?.state === 'up' ? replica : undefined
   }
 
-  /** Undefined: all nodes are down. */
+  /** Returns undefined if all nodes are down. */
   route(slot: number, failures: number): NodePool | undefined {
     if (failures % DETOUR_EVERY === DETOUR_EVERY - 1) return this.inTurn()[0]
     return this.primaryOf(slot) ?? this.#coordinatorOf(slot)
   }
 
-  /** The nodes that are not down, each time beginning with another one. Seeds come after members. */
+  /** Returns the nodes that are not down, rotated on each call. Members come before seeds. */
   inTurn(): NodePool[] {
     const turn = this.#turn++
     const members = this.pools.slice(0, -this.seeds.length)
@@ -110,7 +110,7 @@ export class Ring {
   #coordinatorOf(slot: number): NodePool | undefined {
     const { pools } = this
     const { isDirect } = this.#parts.settings
-    // Members come first: the address of a seed may have passed to a node of another mesh.
+    // Prefer members, because a seed's address may have been reassigned to a node of another mesh.
     const memberCount = pools.length - this.seeds.length
     for (let i = 0; i < memberCount; i++) {
       const pool = pools[(Math.max(slot, 0) + i) % memberCount]!
@@ -120,7 +120,7 @@ export class Ring {
     for (let i = 0; i < pools.length; i++) {
       const pool = pools[(Math.max(slot, 0) + i) % pools.length]!
       if (pool.state === 'down') continue
-      // If one announced address is out of reach, the untried ones probably are too.
+      // If one announced address is unreachable, the untried ones probably are too.
       if (pool.state === 'up' || !isDirect) return pool
       untried ??= pool
     }
@@ -133,23 +133,23 @@ interface PoolParts {
   readonly requests: RequestListener
   /** All open connections of the client. */
   readonly connections: Set<Connection>
-  /** `lostId`: the node that has answered at the address until now, if any. */
+  /** `lostId` is the id of the node last seen at the address, if any. */
   onDown(message: string, lostId: string | undefined): void
 }
 
 /**
- * The connections of the client to one address, opened at their first use. Consistency levels belong to a connection, so there is
- * one for each pair of levels in use, and one for each blocking command.
+ * The client's connections to one address, opened lazily. Consistency levels are connection state, so there is one
+ * connection per combination of read and write level, plus one per blocking command.
  */
 export class NodePool {
   readonly endpoint: Endpoint
   /** A node that is down gets no requests until a handshake with it has succeeded. */
   state: 'untried' | 'up' | 'down' = 'untried'
-  /** The node of the last handshake. */
+  /** The node id from the last handshake. */
   nodeId: string | undefined
   readonly #parts: PoolParts
   readonly #shared = new Map<string, Connection>()
-  /** With the levels of each. */
+  /** Connections for blocking commands, mapped to their consistency levels. */
   readonly #blocking = new Map<Connection, string>()
 
   constructor(endpoint: Endpoint, parts: PoolParts) {
@@ -163,7 +163,7 @@ export class NodePool {
     connection.send(request)
   }
 
-  /** Finds out whether a node that is down or untried answers. */
+  /** Checks whether a down or untried node is reachable. */
   probe(): void {
     const { levels } = this.#parts.settings
     const connection = this.#shared.get(levels)
@@ -179,7 +179,7 @@ export class NodePool {
   /** The node has left the ring: each connection closes after its last reply. */
   retire(): void {
     for (const connection of this.#shared.values()) connection.retire()
-    // At a frozen node, a blocking command would wait for ever.
+    // A blocking command on a stalled node would wait forever.
     for (const connection of this.#blocking.keys()) {
       if (connection.isUsable) connection.close('UNREACHABLE the node has left the mesh')
     }

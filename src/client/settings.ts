@@ -1,5 +1,5 @@
 /**
- * Settings [Rule]: checks the options of a client, reads its seeds, and fills in the defaults.
+ * Validates client options, parses the seeds and applies defaults.
  */
 
 import { LEVELS } from '../session/consistency-level.ts'
@@ -17,7 +17,7 @@ import { NearCache } from './near-cache.ts'
 import type { Connect } from './sockets.ts'
 
 const DEFAULT_PORT = 6379
-/** A timer of Node.js with a longer delay fires at once. */
+/** Node.js fires timers with a longer delay immediately. */
 const DELAY_MS_MAX = 2 ** 31 - 1
 
 const CLIENT_OPTIONS = new Set<keyof ClientOptions>([
@@ -37,9 +37,9 @@ const LEVEL_OPTIONS = new Set(['read', 'write'])
 export interface Endpoint {
   readonly host: string
   readonly port: number
-  /** The node that must answer there. Undefined for a seed. */
+  /** The node id expected at this address. Undefined for a seed. */
   readonly id?: string
-  /** The name that the node has announced. With TLS its certificate must have it, or else `host`. */
+  /** The node's announced host name. The TLS certificate is verified against it, or against `host` if it is unset. */
   readonly hostname?: string
 }
 
@@ -97,7 +97,10 @@ function nearCacheOf(given: boolean | NearCacheOptions): NearCache | undefined {
   })
 }
 
-/** Other libraries take `set(key, value, 60)` or `{ ttl: 60 }`. If that were ignored, the value would never expire. */
+/**
+ * Refuses unknown options. Silently ignoring other libraries' `set(key, value, 60)` or `{ ttl: 60 }` would drop the
+ * TTL.
+ */
 export function checkOptions(options: unknown, known: ReadonlySet<string> = CALL_OPTIONS): void {
   if (options === undefined) return
   if (typeof options !== 'object' || options === null)
@@ -110,7 +113,7 @@ export function checkOptions(options: unknown, known: ReadonlySet<string> = CALL
   }
 }
 
-/** Rounds up, because times with jitter are seldom whole numbers. */
+/** Validates a positive number and rounds it up, since jittered durations are rarely integers. */
 export function positive(name: string, value: number): number {
   if (typeof value === 'number' && value > 0 && value <= Number.MAX_SAFE_INTEGER) return Math.ceil(value)
   throw new CacheError(`INVALID ${name} must be a finite number above 0, not ${value}`)
@@ -120,7 +123,7 @@ export function delay(name: string, ms: number): number {
   return Math.min(positive(name, ms), DELAY_MS_MAX)
 }
 
-/** The arguments of MESH CONSISTENCY. Empty: the levels that the node is configured with. */
+/** Returns the arguments for MESH CONSISTENCY, or an empty string to use the node's defaults. */
 export function levelsOf(consistency: ClientOptions['consistency']): string {
   if (typeof consistency === 'object') checkOptions(consistency, LEVEL_OPTIONS)
   const { read, write } =

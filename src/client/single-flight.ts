@@ -1,6 +1,7 @@
 /**
- * Single flight [Adapter]: `wrap`. All callers of a key in one client share one flight, so a thousand of them cost the mesh as
- * much as one. Between clients, the lease in the key decides who computes.
+ * Implements `wrap` with request coalescing. Concurrent callers for a key in one client share a single flight, so a
+ * thousand callers put the same load on the mesh as one. Across clients, a lease stored in the key decides which one
+ * computes.
  */
 import { randomBytes } from 'node:crypto'
 import type { RequestOptions, WrapOptions } from './api.ts'
@@ -18,7 +19,7 @@ export class SingleFlight {
   readonly #settings: Settings
   readonly #flights = new Map<string, { flight: Flight; result: Promise<FlightResult> }>()
   readonly #revalidations = new Map<string, Flight>()
-  /** Callers and revalidations that have not ended. */
+  /** Number of calls and revalidations in progress. */
   #count = 0
   #onEmpty: (() => void) | undefined
   #isClosed = false
@@ -44,7 +45,7 @@ export class SingleFlight {
     }
   }
 
-  /** Computations get the time of one call to end. */
+  /** Waits up to `timeoutMs` for running computations, then aborts them. */
   async close(): Promise<void> {
     const abort = (): void => {
       this.#isClosed = true
@@ -57,7 +58,7 @@ export class SingleFlight {
     abort()
   }
 
-  /** A caller that is too late for one flight is among the first of the next one. */
+  /** A caller that joins too late to use a flight's result retries with the next flight. */
   async #join(plan: FlightPlan): Promise<FlightResult> {
     const name = `${plan.request.consistency} ${plan.key}`
     while (!this.#isClosed) {
@@ -71,7 +72,7 @@ export class SingleFlight {
 
   #begin(name: string, plan: FlightPlan) {
     const flight = new Flight(this.#dispatcher, plan)
-    // Begins after the other callers of this moment have joined.
+    // Start in a microtask, so that other callers in the same tick can join first.
     const result = Promise.resolve()
       .then(() => flight.get())
       .finally(() => this.#flights.delete(name))
@@ -125,7 +126,7 @@ interface FlightPlan {
   readonly key: string
   readonly codec: CodecRow
   readonly request: RequestOptions
-  /** How long the key lives, with its stale time. 0: for ever. */
+  /** The key's TTL, including the stale window. 0 means no expiry. */
   readonly lifeMs: number
   readonly staleMs: number
   readonly leaseMs: number
@@ -135,19 +136,19 @@ interface FlightPlan {
 }
 
 interface FlightResult {
-  /** Undefined: `compute` has returned undefined. */
+  /** Undefined if `compute` returned undefined. */
   readonly value: Buffer | undefined
-  /** The result is for so many of the first callers. */
+  /** The result is valid only for this many callers, in join order. */
   readonly callers: number
   readonly isStale: boolean
 }
 
 /**
- * Gets the value of one key for all callers of `wrap` in this client: reads it, waits for the client that has the lease, or takes
- * the lease and computes it.
+ * Fetches one key for all `wrap` callers in this client. It reads the value, waits for the client holding the lease, or
+ * acquires the lease and computes the value.
  *
- * A caller may have invalidated the key just before its call. So a result is only for the callers that had joined before
- * the step that proves it to be current: the read, the successful store, or else the start of the computation.
+ * A caller may have invalidated the key just before calling, so a result is valid only for callers that joined before
+ * the step that proves it current: the read, the successful store, or failing that the start of the computation.
  */
 class Flight {
   callers = 0
@@ -172,7 +173,7 @@ class Flight {
       lease = await this.#step('acquire', leaseMs, 0)
       if (lease === 'ok') break
       if (performance.now() > dueMs) {
-        // This process may have stood still while the value came.
+        // The value may have been stored while this process was stalled.
         const last = await this.#read()
         if (last !== undefined) return last
         throw new CacheError(`TIMEOUT another client has not computed the value within ${waitMs} ms`)
@@ -185,11 +186,11 @@ class Flight {
     })
   }
 
-  /** After a failure the lease stays until it ends. That limits the attempts of the whole mesh on a source that is down. */
+  /** On failure the lease is left to expire, which rate-limits all clients' attempts against a source that is down. */
   async revalidate(): Promise<void> {
     const lease = await this.#step('acquire', this.#plan.leaseMs, this.#plan.staleMs)
     if (lease === 'ok') await this.#computeAndStore()
-    // Meanwhile this client begins no other revalidation of the key.
+    // Back off: this client starts no other revalidation of the key during the pause.
     else if (lease === 'taken') await this.#pause(POLL_MS_MAX)
   }
 

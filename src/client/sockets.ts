@@ -1,5 +1,5 @@
 /**
- * Sockets [Adapter]: opens the sockets of the client, with or without TLS.
+ * Opens the client's plain and TLS sockets.
  */
 import net from 'node:net'
 import type { SecureContextOptions } from 'node:tls'

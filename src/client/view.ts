@@ -1,6 +1,6 @@
 /**
- * View [Rule]: checks what a node has replied about its mesh. The client acts on these replies in timers, where an error would
- * end the application, so it uses nothing that has another shape than expected.
+ * Validates and parses a node's topology replies. They are used in timer callbacks, where an exception would crash the
+ * application, so any unexpected shape is refused here.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { CacheError } from './cache-error.ts'
@@ -9,9 +9,9 @@ import type { LengthLimits, Words } from './request.ts'
 import type { Endpoint } from './settings.ts'
 
 export interface Shard {
-  /** First, last, first, last ... */
+  /** Inclusive slot ranges, flattened as first, last, first, last ... */
   readonly slots: readonly number[]
-  /** The primary comes first. Undefined: the node has no port for this kind of client. */
+  /** The primary comes first. An entry is undefined if the node has no port for the client's transport (TLS or plain). */
   readonly nodes: readonly (Endpoint | undefined)[]
 }
 
@@ -19,7 +19,7 @@ export interface View {
   readonly shards: readonly Shard[]
   readonly keyGroups: readonly string[]
   readonly limits: LengthLimits
-  /** False: the node is starting, or is cut off from its mesh. */
+  /** False if the node is starting or is partitioned from its mesh. */
   readonly isOk: boolean
 }
 
@@ -46,7 +46,7 @@ export function viewOf([keyGroups, shards, info, limits]: readonly unknown[], is
   }
 }
 
-/** The same for the reply to COMMAND. */
+/** Validates the reply to COMMAND. Throws a CacheError if it is malformed. */
 export function commandsOf(reply: unknown): CommandInfo[] {
   for (const info of listOf(reply)) {
     const [name, , flags, , , , , , keySpecs, subcommands] = listOf(info)

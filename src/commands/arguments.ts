@@ -1,6 +1,6 @@
 /**
- * Arguments [Rule]: reads numbers from argument bytes exactly as Redis does, without creating strings on the common
- * paths, and holds the error texts that all families share. Invalid integers and floats are returned as NaN.
+ * Parses numeric arguments exactly as Redis does, without allocating strings on the common paths, and defines the
+ * shared error messages. Invalid integers and floats parse as NaN.
  */
 export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range'
 export const NOT_A_FLOAT = 'ERR value is not a valid float'
@@ -14,8 +14,8 @@ export const INT64_MAX = 2n ** 63n - 1n
 export const INT64_MIN = -(2n ** 63n)
 
 /**
- * A signed 64-bit integer as Redis' string2ll accepts it (no spaces, no plus, no leading zeros), as a number. Beyond
- * 2^53 the result is the nearest double: enough for ranges, counts and times. INCR uses readBigInteger.
+ * Parses a signed 64-bit integer like Redis' string2ll (no spaces, plus sign or leading zeros). Beyond 2^53 the result
+ * is the nearest double, which is enough for ranges, counts and times. INCR uses readBigInteger.
  */
 export function readInteger(bytes: Uint8Array, start: number, end: number): number {
   const length = end - start
@@ -41,7 +41,7 @@ function readLongInteger(bytes: Uint8Array, start: number, end: number): number 
   return value === undefined ? Number.NaN : Number(value)
 }
 
-/** The exact integer; undefined if it is no int64. */
+/** Parses an int64 without losing precision. Returns undefined if invalid or out of range. */
 export function readBigInteger(bytes: Uint8Array, start: number, end: number): bigint | undefined {
   const text = latin1(bytes, start, end)
   if (!/^(0|-?[1-9][0-9]{0,18})$/.test(text)) return undefined
@@ -55,7 +55,7 @@ const POWERS_OF_TEN: readonly number[] = Array.from({ length: DECIMAL_DIGITS_EXA
   Number(`1e${i}`),
 )
 
-/** A double as strtod and Redis' checks accept it: decimal, hex, inf and infinity in any case. NaN if invalid. */
+/** Parses a double as Redis does with strtod: decimal, hex, inf or infinity (case-insensitive). Returns NaN if invalid. */
 export function readFloat(bytes: Uint8Array, start: number, end: number): number {
   const length = end - start
   if (length === 0 || length > 512) return Number.NaN
@@ -73,7 +73,7 @@ export function readFloat(bytes: Uint8Array, start: number, end: number): number
   return readHexFloat(text)
 }
 
-/** Reads what clients usually send, without making a string: short decimals, `-inf` and `+inf`. NaN for everything else. */
+/** Allocation-free fast path for short decimals, `-inf` and `+inf`. Returns NaN for anything else. */
 export function readPlainFloat(bytes: Uint8Array, start: number, end: number): number {
   const isInf =
     end - start === 4 && bytes[start + 1] === 105 && bytes[start + 2] === 110 && bytes[start + 3] === 102

@@ -1,6 +1,6 @@
 /**
- * Blocking [Rule]: the common part of the commands that pop from the first of several keys, or wait for one (BLPOP, BZPOPMIN,
- * LMPOP, ZMPOP ...): their arguments, and the choice of the key. `call.block` does the waiting.
+ * Argument parsing and key selection shared by the multi-key pop commands (BLPOP, BZPOPMIN, LMPOP, ZMPOP, ...).
+ * Blocking itself is handled by `call.block`.
  */
 import { SYNTAX_ERROR } from './arguments.ts'
 import { type Call, WRONG_TYPE_REF } from './call.ts'
@@ -8,12 +8,12 @@ import { type Call, WRONG_TYPE_REF } from './call.ts'
 /** Result of `readTimeoutMs` if the timeout is invalid; the error reply is already written. */
 export const REFUSED_TIMEOUT = -1
 
-/** Timeout of the commands that reply at once. */
+/** Timeout value used by the non-blocking variants. */
 export const NEVER_BLOCKS = -2
 
 const INT64_LIMIT = 2 ** 63
 
-/** Argument i in seconds, fractions allowed, as whole milliseconds rounded up; 0 = wait for ever. */
+/** Parses argument i as fractional seconds and returns milliseconds, rounded up. 0 means wait forever. */
 export function readTimeoutMs(call: Call, i: number): number {
   let seconds = call.float(i)
   // Redis reads a long double here: a number that overflows only a double is valid, but too large.
@@ -30,8 +30,8 @@ export function readTimeoutMs(call: Call, i: number): number {
 export const pop = { firstKey: 0, lastKey: 0, isAtFirstEnd: false, count: 0, timeoutMs: 0 }
 
 /**
- * Reads `[timeout] numkeys key [key ...] END [COUNT count]` into `pop`; `numkeys` is argument `at`, END one of two words. False:
- * invalid, and the error is replied.
+ * Parses `[timeout] numkeys key [key ...] END [COUNT count]` into `pop`. `at` is the index of `numkeys`; END is
+ * `firstEnd` or `lastEnd`. Writes an error reply and returns false if invalid.
  */
 export function readPop(call: Call, at: number, firstEnd: string, lastEnd: string): boolean {
   const args = call.args
@@ -59,10 +59,10 @@ export function readPop(call: Call, at: number, firstEnd: string, lastEnd: strin
   return pop.timeoutMs !== REFUSED_TIMEOUT
 }
 
-/** The entry that `findOrWait` found last. */
+/** Out parameter of `findOrWait`: the entry it found. */
 export const found = { ref: 0 }
 
-/** The argument number of the first key that holds `type`. 0: none does, and the client waits or has its reply. */
+/** Returns the argument index of the first key that holds `type`, or 0 after blocking the client or writing a reply. */
 export function findOrWait(
   call: Call,
   firstKey: number,

@@ -1,7 +1,7 @@
 /**
- * Call [Machine]: everything one running command may touch. All commands of the node share one object, which the
- * executor refills, so nothing is allocated per command. Handlers read `args`, change `space`, write `reply` and
- * declare their `effects`. They never see sockets, nodes or promises.
+ * The execution context passed to command handlers. The executor reuses one instance per node to avoid per-command
+ * allocation. Handlers read `args`, modify `space`, write `reply` and declare their `effects`. They never deal with
+ * sockets, peers or promises.
  */
 
 import { Args, type ReplyWriter } from '../../resp/index.ts'
@@ -33,7 +33,7 @@ export {
 /** Result of `findTyped` if the key holds another type; the error reply is already written. */
 export const WRONG_TYPE_REF = -1
 
-/** The part of its own row that a running command may read (command-row.ts). */
+/** The subset of its spec that a running command can access (command-row.ts). */
 export interface RunningRow {
   readonly name: string
   readonly flags: number
@@ -55,7 +55,7 @@ export class Call {
   readonly space: Keyspace
   readonly effects: EffectLog
   readonly budget: RequestBudget
-  /** All rows of the node; `commandTableOf` (command-table.ts) returns the full table. */
+  /** All command specs. Use `commandTableOf` (command-table.ts) for the full table interface. */
   readonly table: RowTable
   args: Args
   reply: ReplyWriter
@@ -64,13 +64,13 @@ export class Call {
   /** Physical database of the running command (SWAPDB changes which logical database it is). */
   database = 0
   nowMs = 0
-  /** The last version before the running script, or before its transaction. */
+  /** The last version issued before the running script, or its enclosing transaction, started. */
   versionBeforeRequest = 0
-  /** False inside MULTI and in replays: blocking commands reply at once. */
+  /** False inside MULTI and during replay, where blocking commands reply immediately. */
   mayBlock = true
-  /** Set by `block`: the client waits and got no reply yet. */
+  /** Set by `block`: the client is blocked and no reply has been written. */
   isBlocked = false
-  /** True at a replica and in log replay: the primary has accepted the command, so no limit may refuse it. */
+  /** True on a replica and during log replay. The primary already accepted the command, so limits must not reject it. */
   isReplay = false
 
   constructor(
@@ -93,7 +93,7 @@ export class Call {
     this.row = row
   }
 
-  /** The entry of the key at argument i for reading, or 0. Counts a hit or a miss. */
+  /** Looks up the key at argument i for reading and counts a hit or miss. Returns 0 if it does not exist. */
   find(i: number): number {
     const args = this.args
     const ref = this.space.lookupRead(this.database, args.bytes, args.starts[i]!, args.ends[i]!)
@@ -113,7 +113,7 @@ export class Call {
     return this.space.peek(this.database, args.bytes, args.starts[i]!, args.ends[i]!)
   }
 
-  /** As `find`, for one type. 0: no key. WRONG_TYPE_REF: another type, and the error is replied. */
+  /** Like `find`, with a type check. On a mismatch, writes the error and returns WRONG_TYPE_REF. */
   findTyped(i: number, type: number): number {
     return this.#checked(this.find(i), type)
   }
@@ -122,19 +122,22 @@ export class Call {
     return this.#checked(this.findForWrite(i), type)
   }
 
-  /** For a command that adds to a collection. WRONG_TYPE_REF also if that would become too large. */
+  /**
+   * Looks up a collection that is about to grow. Also writes an error and returns WRONG_TYPE_REF if it would exceed the
+   * size limit.
+   */
   findToGrow(i: number, type: number): number {
     const ref = this.findTypedForWrite(i, type)
     return ref === WRONG_TYPE_REF || refusesGrowth(this, ref) ? WRONG_TYPE_REF : ref
   }
 
-  /** Creates the entry of the key at argument i, after a lookup found none. Fill it, then call `space.changed`. */
+  /** Creates the key at argument i after a lookup miss. The caller must write the value, then call `space.changed`. */
   create(i: number, type: number, valueLength: number): number {
     const args = this.args
     return this.space.create(this.database, type, args.bytes, args.starts[i]!, args.ends[i]!, valueLength)
   }
 
-  /** Removes the entry for a command: the change, its effect (declared rows) and the `del` event. */
+  /** Removes the entry, records the effect (for commands with declared effects) and emits the `del` event. */
   removeEntry(ref: number, i: number): void {
     const args = this.args
     this.space.remove(ref)
@@ -198,7 +201,7 @@ export class Call {
   }
 }
 
-/** For a function that reads arguments, and returns whether they are valid. */
+/** Writes an error reply and returns false. Shorthand for argument parsers. */
 export function refuse(call: Call, error: string): false {
   call.reply.error(error)
   return false

@@ -1,8 +1,8 @@
 /**
- * Collection limit [Rule]: a collection is copied as a whole into a snapshot record, or into a frame for another owner. So a write that
- * would make it larger than `collection-size-limit` is refused before its first change (request-budget.ts, rule 1).
+ * Enforces `collection-size-limit`. A collection is serialized whole into a snapshot record or replication frame, so a
+ * write that would exceed the limit is rejected before it changes anything (request-budget.ts, rule 1).
  *
- * The size of a collection is its memory, which is known at any time, and which nearly always exceeds its encoding.
+ * Size is measured as memory usage, which is always available and almost always exceeds the serialized size.
  */
 import type { Args, ReplyWriter } from '../../resp/index.ts'
 import { firstByteOf, lastByteOf } from '../session/kept-args.ts'
@@ -13,7 +13,7 @@ import { valueTypeOf } from '../store/entry-codec.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { RequestBudget } from './request-budget.ts'
 
-/** The part of a call that this rule reads. */
+/** The subset of `Call` that these checks need. */
 interface Growth {
   readonly args: Args
   readonly reply: ReplyWriter
@@ -21,12 +21,12 @@ interface Growth {
   readonly budget: RequestBudget
 }
 
-/** Consumers must be able to empty a full stream, so their pending entries may use this much more. */
+/** Extra fraction of the limit allowed for pending entries, so that consumers can drain a full stream. */
 const DELIVERIES_SHARE = 1 / 32
-/** The size of a collection depends on the requests that built it, so a full one needs more room to be imported again. */
+/** A collection's size depends on the requests that built it, so re-importing a full one needs headroom. */
 const IMPORT_FACTOR = 1.25
 const PENDING_ENTRY_BYTES = 40
-/** How much longer an element can be in its encoding: that of a list, and that of a packed collection, such as an integer. */
+/** Maximum per-element growth on serialization, for lists and for packed collections (e.g. a packed integer). */
 export const LIST_ELEMENT_BYTES = 4
 const PACKED_ELEMENT_BYTES = 24
 const ARGUMENT_BYTES = 8
@@ -34,7 +34,10 @@ const ARGUMENT_BYTES = 8
 export const TOO_LARGE =
   'ERR the collection would be larger than collection-size-limit, too large to be copied to other nodes: nothing was changed. Remove elements, or split it over several keys.'
 
-/** True if the entry (0: none) cannot take these bytes and the arguments of the request; then the error is replied. */
+/**
+ * Writes an error reply and returns true if adding the request's arguments plus `extraBytes` would exceed the limit.
+ * `ref` is 0 for a new key.
+ */
 export function refusesGrowth(call: Growth, ref: number, moreBytes = 0): boolean {
   const { args, space } = call
   const roomBytes = bytesMaxOf(call) - moreBytes - bytesOfRequest(args)
@@ -43,13 +46,13 @@ export function refusesGrowth(call: Growth, ref: number, moreBytes = 0): boolean
   return true
 }
 
-/** The same for a stream that may get a consumer, and so many pending entries. */
+/** Like `refusesGrowth`, for a stream that may gain a consumer and `count` pending entries. */
 export function refusesDeliveries(call: Growth, ref: number, count: number): boolean {
   const moreBytes = count * PENDING_ENTRY_BYTES - call.budget.limits.collectionBytesMax * DELIVERIES_SHARE
   return refusesGrowth(call, ref, moreBytes)
 }
 
-/** The same for a result that is to replace a key. It is released if it is refused. */
+/** Like `refusesGrowth`, for a result that will replace a key. Releases the result if it is refused. */
 export function refusesResult(call: Growth, result: LargeValue): boolean {
   call.budget.checkResult(result)
   const isRefused = refusesGrowth(call, 0, result.bytes + result.arenaBytes)
@@ -71,7 +74,7 @@ function bytesOfRequest(args: Args): number {
 function fits(space: Keyspace, ref: number, roomBytes: number): boolean {
   const { entries } = space
   const bytes = entries.bytesOf(ref)
-  // An element takes at least a byte, so ordinary collections need no count.
+  // Fast path: every element takes at least one byte, so most collections can skip counting their elements.
   if (bytes * (1 + PACKED_ELEMENT_BYTES) <= roomBytes) return true
   const count = valueTypeOf(space, ref).length(space, ref)
   if (entries.typeOf(ref) === TYPE_LIST) return bytes + count * LIST_ELEMENT_BYTES <= roomBytes

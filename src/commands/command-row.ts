@@ -1,6 +1,6 @@
 /**
- * Command row [Data]: a declared command in the form the hot path reads: every field present, names built once, a
- * number for statistics. Invalid declarations throw here, at start.
+ * A command definition normalized for the hot path: every field is present, names are precomputed, and each command has
+ * a number for statistics. Invalid definitions throw at startup.
  */
 import type { Args } from '../../resp/index.ts'
 import type { Call } from './call.ts'
@@ -26,7 +26,7 @@ import {
 export class CommandRow {
   readonly name: string
   readonly upperName: string
-  /** The letters of `upperName`. V8 checks the form of a string again for each letter that is read. */
+  /** `upperName` as bytes. Faster to compare, because V8 rechecks a string's representation on every character access. */
   readonly letters: Uint8Array
   /** `client|list` for sub-commands, the name itself otherwise. */
   readonly fullName: string
@@ -43,12 +43,12 @@ export class CommandRow {
   readonly spread: Spread | undefined
   readonly gather: Gather | undefined
   readonly script: ScriptName | undefined
-  /** The argument with the timeout, negative from the end; 0: it has no fixed place. */
+  /** Index of the timeout argument. Negative counts from the end; 0 means no fixed position. */
   readonly timeout: number
   readonly findTimeoutMs: ((args: Args) => number) | undefined
   readonly run: ((call: Call) => void) | undefined
   readonly serve: ((call: Call) => void) | undefined
-  /** May also run for a client of another node. All other rows are for clients of this node only. */
+  /** Whether the command may run on behalf of another node's client. Other commands are for local clients only. */
   readonly travels: boolean
   readonly actsAsClient: boolean
   readonly isBulkPop: boolean
@@ -109,7 +109,7 @@ export class CommandRow {
     return this.arity > 0 ? count === this.arity : count >= -this.arity
   }
 
-  /** Fills `positions` with the numbers of the arguments that are keys. Key finders read the arguments through `call`. */
+  /** Fills `positions` with the indices of the key arguments. Key finders read the arguments through `call`. */
   keysOf(call: Call, args: Args, positions: number[]): void {
     // Setting `length` to 0 would free the array's memory, and each request would allocate it again.
     while (positions.length > 0) positions.pop()
@@ -118,7 +118,8 @@ export class CommandRow {
       call.args = args
       this.findKeys(call, positions)
       call.args = kept
-      // @upstash/ratelimit 2.0 passes an empty last key for a feature that is off. A script that uses the key is checked then.
+      // @upstash/ratelimit 2.0 passes an empty last key for a disabled feature. If the script does use that key, it is
+      // checked on access.
       if (this.script !== undefined && positions.length > 1 && args.length(positions.at(-1)!) === 0)
         positions.pop()
     } else if (this.keys.first !== 0) {
@@ -155,7 +156,7 @@ export class CommandRow {
       refuse('arity does not cover its first key')
     if (this.keys.last > 0 && Math.abs(this.arity) <= this.keys.last)
       refuse('arity does not cover its last key')
-    // FUNCTION writes libraries, which are no keys.
+    // FUNCTION writes libraries, not keys.
     const writesKeys = (this.flags & WRITE) !== 0 && this.group !== 'scripting'
     if (writesKeys && this.effect === undefined) refuse('writes without an effect')
     if (writesKeys && !hasKeys && this.spread !== 'all-nodes') refuse('writes without keys')

@@ -1,6 +1,6 @@
 /**
- * Command table [Machine]: finds a command's row from argument bytes, in any case, without creating a string. Built
- * once at start from the tables of all families; a duplicate name ends the process.
+ * Case-insensitive command lookup directly on argument bytes, without allocating a string. Built once at startup; a
+ * duplicate command name is fatal.
  */
 import type { Args } from '../../resp/index.ts'
 import type { Call } from './call.ts'
@@ -11,9 +11,9 @@ const BUCKETS = 2048
 const NAME_LENGTH_MAX = 32
 
 export class CommandTable {
-  /** Top-level rows in order of declaration. */
+  /** Top-level commands in declaration order. */
   readonly rows: readonly CommandRow[]
-  /** All rows, sub-commands included, by number. */
+  /** All commands and subcommands, indexed by number. */
   readonly byNumber: readonly CommandRow[]
   readonly #buckets: (CommandRow | undefined)[] = new Array(BUCKETS).fill(undefined)
   #last: CommandRow
@@ -31,7 +31,7 @@ export class CommandTable {
     this.#last = this.rows[0]!
   }
 
-  /** The row whose name is argument 0, or undefined. */
+  /** Looks up the command named by argument 0. */
   find(args: Args): CommandRow | undefined {
     const bytes = args.bytes
     const start = args.starts[0]!
@@ -53,7 +53,7 @@ export class CommandTable {
     }
   }
 
-  /** The same, but the row of the sub-command if the request names one. */
+  /** Like `find`, but resolves the subcommand if there is one. */
   rowOf(args: Args): CommandRow | undefined {
     const row = this.find(args)
     if (row === undefined || row.subrows.size === 0 || args.count === 1) return row

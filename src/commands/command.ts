@@ -1,10 +1,12 @@
 /**
- * Command [Data]: the row of a command. Routing, checks, COMMAND replies, docs and metrics are derived from it.
+ * Types and flags for command definitions. Routing, validation, COMMAND replies, docs and metrics are derived from
+ * these definitions.
  *
- * A row has `run` (a data row: runs where its keys are stored) or `serve` (a session row: runs at the node the client
- * is connected to). Flags and categories carry Redis' own names for COMMAND. A write row says how its change is
- * replicated: `self` - the request is deterministic given the value it builds on, so the request itself is the effect;
- * `declared` - the handler declares the effects, one per key.
+ * A data command has `run` and executes where its keys are stored. A session command has `serve` and executes on the
+ * node the client is connected to. Flags and categories use the Redis names. A write command also specifies how it is
+ * replicated:
+ * - `self`: the request is deterministic given the previous value, so the request itself is the effect.
+ * - `declared`: the handler declares the effects, one per key.
  */
 import type { Args } from '../../resp/index.ts'
 import type { Call } from './call.ts'
@@ -29,9 +31,9 @@ export const MOVABLE_KEYS = 1 << 16
 export const ALLOW_BUSY = 1 << 17
 export const NO_MANDATORY_KEYS = 1 << 18
 export const NO_ASYNC_LOADING = 1 << 19
-/** Not a flag of Redis: the row runs a script that may write. */
+/** Not a Redis flag: the command runs a script that may write. */
 export const SCRIPT_MAY_WRITE = 1 << 20
-/** Requests that are routed and confirmed as writes. */
+/** Requests that are routed and committed as writes. */
 export const MAY_WRITE = WRITE | SCRIPT_MAY_WRITE
 
 /** Bit number -> the flag's name in COMMAND replies. */
@@ -64,13 +66,19 @@ export interface KeyRange {
   readonly last: number
   readonly step: number
 }
-/** For keys that depend on the arguments (SORT ... STORE, ZUNION numkeys): appends their argument numbers to `into`. */
+/**
+ * Appends the key argument indices to `into`, for commands with variable key positions (SORT ... STORE, ZUNION
+ * numkeys).
+ */
 export type KeyFinder = (call: Call, into: number[]) => void
 
-/** Keys named by stored values (SORT BY weight_*): the patterns, and the names once the values are known. */
+/**
+ * Finds keys derived from stored values (SORT BY weight_*): the pattern arguments, and the key names once the values
+ * are known.
+ */
 export interface NamedByValues {
   readonly patterns: KeyFinder
-  /** Ends when `visit` returns false. */
+  /** Stops when `visit` returns false. */
   readonly keys: (call: Call, visit: (key: Buffer) => boolean) => void
 }
 
@@ -102,10 +110,13 @@ export type Group =
   | 'json'
 
 /**
- * How a command runs over keys of several nodes, or over all nodes. by-slot, all-nodes: split, and the replies are
- * joined. to-first, to-last: the result is stored under the first or last key. rename, element: a value or an element
- * moves from the first key to the second. first-of: the keys are tried one after the other. one-slot: the command
- * must see all keys at one moment, so it is refused unless they lie in one slot or all slots lie together.
+ * How a command executes when it involves several nodes.
+ * - by-slot, all-nodes: the request is split and the replies are merged.
+ * - to-first, to-last: the result is stored under the first or last key.
+ * - rename, element: a value or an element moves from the first key to the second.
+ * - first-of: the keys are tried in order.
+ * - one-slot: needs an atomic view of all keys, so it is refused unless they share a slot or the mesh is in
+ *   single-primary mode.
  */
 export type Spread =
   | 'by-slot'
@@ -118,7 +129,7 @@ export type Spread =
   | 'one-slot'
 export type Gather = 'sum' | 'all-ok' | 'in-order' | 'concat' | 'any' | 'cursor'
 
-/** What the first argument of a request is: the text of a script, its SHA-1, or the name of a function. */
+/** How the first argument identifies the script: by source, SHA-1 or function name. */
 export type ScriptName = 'source' | 'sha' | 'function'
 
 export interface Command {
@@ -134,26 +145,32 @@ export interface Command {
   /** ACL categories that do not follow from flags and group, e.g. 'keyspace', 'dangerous' ('slow' is derived). */
   readonly categories?: readonly string[]
   readonly effect?: 'self' | 'declared'
-  /** Write rows only: true if a request with these arguments only reads. */
+  /** Write commands only: true if a request with these arguments is read-only. */
   readonly onlyReads?: (args: Args) => boolean
   readonly spread?: Spread
   readonly gather?: Gather
-  /** Rows that run a script. */
+  /** Set for commands that run a script. */
   readonly script?: ScriptName
-  /** Blocking rows: the argument with the timeout; negative = from the end. */
+  /** Blocking commands only: index of the timeout argument. Negative counts from the end. */
   readonly timeout?: number
-  /** Rows that block only with an option: finds the argument with the timeout in milliseconds; 0 = there is none. */
+  /**
+   * For commands that block only with an option: returns the index of the timeout argument (in milliseconds), or 0 if
+   * absent.
+   */
   readonly findTimeoutMs?: (args: Args) => number
   readonly run?: (call: Call) => void
   readonly serve?: (call: Call) => void
-  /** Session rows: may run at another node inside a transaction. Peers may send these and data rows only. */
+  /** Session commands only: may run on another node inside a transaction. Peers may send only these and data commands. */
   readonly travels?: true
-  /** Session rows: uses its keys as a client of this node does. Those requests are routed and confirmed, and not this one. */
+  /**
+   * Session commands only: accesses its keys by issuing requests as a local client. Those requests are routed and
+   * committed instead of this one.
+   */
   readonly actsAsClient?: true
   /** A write that can return a whole collection. It must build its reply before its first change, so that a limit can abort it. */
   readonly isBulkPop?: true
   readonly subcommands?: readonly Command[]
-  /** One line in our own words; ends without a full stop. */
+  /** One-line description, not copied from Redis, without a trailing period. */
   readonly summary: string
   readonly since: string
   /** e.g. 'O(1)'. */

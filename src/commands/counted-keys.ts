@@ -1,7 +1,9 @@
-/** Counted keys [Rule]: finds the keys of requests in the form `numkeys key [key ...]`. */
+/**
+ * Key finder for requests of the form `numkeys key [key ...]`.
+ */
 import type { Call } from './call.ts'
 
-/** Appends the numbers of the key arguments that follow the count at argument `at`; none if the count is invalid. */
+/** Appends the indices of the keys that follow `numkeys` at argument `at`. Appends nothing if `numkeys` is invalid. */
 export function keysAfterCount(call: Call, at: number, into: number[]): void {
   const keyCount = call.integer(at)
   if (!(keyCount >= 1) || at + keyCount >= call.args.count) return

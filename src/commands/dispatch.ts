@@ -1,6 +1,6 @@
 /**
- * Dispatch [Machine]: the entry point of every request: find the row, check it, then run, queue, park or refuse the
- * request. The checks follow the order of Redis, so that the same error wins.
+ * The entry point for every request: looks up the command, validates the request, then runs, queues, parks or rejects
+ * it. Checks run in the same order as in Redis so that the same error takes precedence.
  */
 
 import type { Args } from '../../resp/index.ts'
@@ -40,20 +40,20 @@ import { noRoomError, writeRefusal } from './write-refusals.ts'
 
 export const INTERNAL_ERROR = 'ERR internal error'
 const NO_AUTH_ERROR = 'NOAUTH Authentication required.'
-/** A linked peer has proved that it is a member, not that it may administer this node. */
+/** Peer authentication proves membership; it does not grant administrative access to this node. */
 const NOT_FOR_PEERS = 'ERR this command is only for clients of this node, not for other nodes'
-/** Also at a node that is alone: what it stores must reach the peers that it may get. */
+/** Also enforced on a standalone node, because its data must be replicable to peers that join later. */
 const TOO_LONG = 'ERR the request is too long to be sent to other nodes: nothing was done'
 const ABOVE_QUERY_LIMIT =
   'ERR the request is longer than client-query-buffer-limit of its primary: nothing was done'
 const ABOVE_BULK_LIMIT = 'ERR an argument is longer than proto-max-bulk-len of its primary: nothing was done'
-/** The minimum value of both directives. */
+/** The minimum value of both `client-query-buffer-limit` and `proto-max-bulk-len`. */
 const SHORT_REQUEST_BYTES = 2 ** 20
 const FRAME_OVER_BUDGET =
   'TRYAGAIN earlier requests of this pipeline have used up request-memory-limit: nothing was run'
 const ERROR_MARK = 45
 const MONITOR_ERROR = "ERR Replica can't interact with the keyspace"
-/** Commands that run at once inside MULTI instead of being queued. */
+/** Commands that run immediately inside MULTI instead of being queued. */
 const RUNS_INSIDE_MULTI = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])
 /** Queued commands need memory too. When memory is full, only these commands are accepted inside MULTI. */
 const ENDS_MULTI = new Set(['exec', 'discard', 'quit', 'reset'])
@@ -63,7 +63,7 @@ export class Dispatch {
   readonly #table: CommandTable
   readonly #executor: Executor
   readonly #eviction: Eviction
-  /** The pause for a long script will release the held requests. */
+  /** True if held requests are already scheduled for release by the long-script pause. */
   #isReleaseAwaited = false
 
   constructor(node: NodeState, table: CommandTable, executor: Executor, eviction: Eviction) {
@@ -108,8 +108,9 @@ export class Dispatch {
   }
 
   /**
-   * A request has thrown where no connection catches it: it was forwarded, or it has waited. That costs what it costs there: an
-   * error in place of the reply, which begins at `start`, and the connection if it is a client's.
+   * Handles an exception from a forwarded or resumed request, where no connection is on the stack to catch it. As a
+   * connection would, replaces the reply that begins at `start` with an error, and disconnects if the session is a
+   * client's.
    */
   onFault(session: Session, start: number, error: unknown): void {
     this.report(error)
@@ -120,7 +121,7 @@ export class Dispatch {
     session.connection.closeAfterFlush()
   }
 
-  /** Runs a request of a transaction whose other requests have run at another node, and returns its reply. */
+  /** Locally runs one queued request of a transaction that otherwise ran on another node, and returns its reply. */
   runQueued(session: Session, row: CommandRow, args: Args): Buffer {
     const start = session.writer.mark()
     session.replyStart = start
@@ -134,7 +135,7 @@ export class Dispatch {
     return session.writer.cut(start)
   }
 
-  /** After a failed assertion nothing more may run. */
+  /** Reports and counts an internal error. Assertion failures are rethrown, because nothing may run after one. */
   report(error: unknown): void {
     if (error instanceof AssertionFailure) throw error
     this.#node.onError('request', error)
@@ -171,7 +172,10 @@ export class Dispatch {
     this.#releaseHeld(false)
   }
 
-  /** True: CLIENT PAUSE holds this request of a peer, which has no row, and `resume` gets it when the pause has ended. */
+  /**
+   * Returns true if CLIENT PAUSE holds this peer request, which has no command spec. `resume` is called with it when
+   * the pause ends.
+   */
   holds(session: Session, args: Args, isWrite: boolean, resume: Resume): boolean {
     const node = this.#node
     if (node.pausedUntilMs === 0) return false
@@ -182,14 +186,17 @@ export class Dispatch {
     return true
   }
 
-  /** Dispatches the held requests again, because a login may be decided now. During a long script its end does that. */
+  /**
+   * Redispatches held requests because a pending login may have completed. During a long script, that happens when the
+   * script ends.
+   */
   readonly releaseLogins = (): void => {
     if (this.#node.scripting.long === null) this.#releaseHeld(false)
   }
 
   readonly #resume: Resume = (session, args) => this.onRequest(session, args)
 
-  /** Each held request is a turn of its own. */
+  /** Each held request runs in its own turn. */
   #releaseHeld(maySuspend: boolean): void {
     const node = this.#node
     node.clients.releaseHeld((session, args, resume) => {
@@ -211,7 +218,7 @@ export class Dispatch {
   #run(session: Session, row: CommandRow, args: Args): void {
     const node = this.#node
     if (session.lastCommand !== row.fullName) session.lastCommand = row.fullName
-    // Only rows that touch no data get here while a script runs.
+    // While a script is running, only commands that access no data reach this point.
     if (node.scripting.long !== null) return this.#executor.serve(session, row, args, true)
     if (node.pausedUntilMs !== 0 && this.#isHeldByPause(session, row, args)) {
       node.clients.hold(session, args, this.#resume)
@@ -232,7 +239,10 @@ export class Dispatch {
     if (row.fullName === 'client|unpause') this.endPause()
   }
 
-  /** True: the request is a write, and got the error of `writeRefusal`. A script is refused at its first write. */
+  /**
+   * Rejects a write if `writeRefusal` returns an error, and returns true if so. Scripts are instead rejected at their
+   * first write.
+   */
   #refusesWrite(session: Session, row: CommandRow, args: Args): boolean {
     const flags = row.name === 'exec' ? (session.transaction?.flags ?? 0) : row.flags
     const refusal =
@@ -241,7 +251,7 @@ export class Dispatch {
     return refusal !== undefined
   }
 
-  /** True: the forwarded request may write, and is refused because the earlier ones of its frame have used up the budget. */
+  /** Rejects a forwarded write, and returns true, if earlier requests in its frame have exhausted the memory budget. */
   #refusesInFullFrame(router: RequestRouter, session: Session, row: CommandRow, args: Args): boolean {
     const bytesMax = this.#node.requestLimits.memoryBytesMax
     if (router.turnEffectBytes <= bytesMax && session.writer.length <= bytesMax) return false
@@ -250,22 +260,25 @@ export class Dispatch {
     return isRefused
   }
 
-  /** What would change the users or the settings waits too: the disk may have later ones. */
+  /** ACL and configuration changes are also rejected while loading, because the disk may hold newer values. */
   #admitWhileLoading(disk: NodeDisk, session: Session, row: CommandRow): CommandRow | null {
     const isChange = row.fullName === 'config|set' || row.fullName.startsWith('acl|') || row.name === 'debug'
     return (row.flags & LOADING) !== 0 && !isChange ? row : this.#reject(session, row, disk.loadingError)
   }
 
-  /** A request has run, and its reply starts at `length`. `isHeard`: the client gets that reply. */
+  /**
+   * Post-processes a request whose reply starts at offset `length`. `sendsReply` is false if the reply will be
+   * discarded.
+   */
   #finish(session: Session, length: number, isHeard: boolean): void {
     const { router, scripting } = this.#node
     if (scripting.long !== null) return this.#suspend(scripting.long, session, length, isHeard)
-    // Without a reply to hold back, nothing waits until the write is confirmed.
+    // With no reply to hold back, there is no need to wait for the commit.
     if (!isHeard) router?.forgetWritten()
     this.onWritten(session, length)
   }
 
-  /** The request goes on when its script has ended in the thread. The first replies of an EXEC wait with it. */
+  /** Suspends the request until its script finishes on the worker thread. Any partial EXEC reply is held until then. */
   #suspend(script: RunningScript, session: Session, length: number, isHeard: boolean): void {
     const node = this.#node
     const { connection, writer } = session
@@ -297,7 +310,7 @@ export class Dispatch {
     }
   }
 
-  /** The error if memory or disk is full, else undefined. With `slot`, those of the slot's other owners count too. */
+  /** Returns an error message if memory or disk is full. If `slot` is given, also checks the slot's other owners. */
   refusesMemory(slot?: number): string | undefined {
     const { disk } = this.#node
     const isFull = (this.#eviction.isOverLimit() && !this.#makesRoom()) || disk?.isFull === true
@@ -305,7 +318,10 @@ export class Dispatch {
     return isFull || isFullElsewhere ? noRoomError(this.#node) : undefined
   }
 
-  /** After a write outside a command row: its reply starts at `length` and may wait for a quorum. */
+  /**
+   * Call after a write, including one made outside a command handler. The reply starts at `length` and may be held for
+   * a quorum.
+   */
   onWritten(session: Session, length: number): void {
     const { disk, router, waiters } = this.#node
     if (router?.hasWritten) router.onWritten(session, length)
@@ -313,7 +329,7 @@ export class Dispatch {
     if (waiters.readyCount !== 0) this.serveWaiters()
   }
 
-  /** False: the request was forwarded, parked or refused. */
+  /** Returns true if the request should run locally, false if it was forwarded, parked or rejected. */
   #route(router: RequestRouter, session: Session, row: CommandRow, args: Args): boolean {
     const { transaction, writer } = session
     const { length } = writer
@@ -333,9 +349,9 @@ export class Dispatch {
     return false
   }
 
-  /** Shows a request that another node runs to the monitors: first the queued commands, then the EXEC. */
+  /** Feeds a forwarded request to MONITOR clients. For a transaction, the queued commands precede the EXEC. */
   #show(session: Session, row: CommandRow, args: Args, transaction: Transaction | null): void {
-    // With an edge key, the node that runs the request shows it.
+    // When an edge key is in use, the executing node feeds the monitors instead.
     if (this.#node.users.edgeUser !== undefined) return
     if (row.name === 'exec' && transaction !== null) {
       transaction.rewind()
@@ -391,7 +407,10 @@ export class Dispatch {
     return row
   }
 
-  /** The parser grants the allowance of RESTORE to any command. A forwarded request has passed only the limits of its coordinator. */
+  /**
+   * Rechecks the length limits: the parser grants RESTORE's extra allowance to every command, and a forwarded request
+   * has only been checked against its coordinator's limits.
+   */
   #refusesLength(session: Session, row: CommandRow, args: Args): string | undefined {
     const { config } = this.#node
     const length = args.requestEnd - args.requestStart
@@ -405,7 +424,7 @@ export class Dispatch {
     return session.isProxied ? ABOVE_BULK_LIMIT : STRING_TOO_LONG
   }
 
-  /** Memory has become full since the transaction has queued a command that needs some. */
+  /** True if memory filled up after the transaction queued a DENYOOM command. */
   #isTooLateToGrow(transaction: Transaction): boolean {
     if ((transaction.flags & DENYOOM) === 0) return false
     const isFull = this.#node.scripting.isMemoryFull
@@ -416,7 +435,7 @@ export class Dispatch {
     )
   }
 
-  /** False: the request is refused or held. */
+  /** Checks authentication and ACLs. Returns false if the request was rejected or held. */
   #admitsUser(session: Session, row: CommandRow, args: Args): boolean {
     const waits = mustWait(this.#node, session, row, args, this.releaseLogins)
     if (waits === true) {
@@ -426,7 +445,7 @@ export class Dispatch {
     }
     let refusal = waits || undefined
     if (!session.isAuthenticated && (row.flags & NO_AUTH) === 0) refusal ??= NO_AUTH_ERROR
-    // A forwarded transaction has been queued before, at its coordinator. EXEC checks its commands.
+    // A forwarded transaction was already checked when its coordinator queued it. EXEC rechecks its commands.
     if (!session.isProxied || session.transaction === null || row.name === 'exec')
       refusal ??= refusalOf(this.#executor.call, session, row, args, 'request')
     if (refusal !== undefined) this.#reject(session, row, refusal)
@@ -439,7 +458,7 @@ export class Dispatch {
     row: CommandRow,
     args: Args,
   ): CommandRow | null {
-    // A KILL need not wait for the threshold.
+    // SCRIPT KILL and FUNCTION KILL are allowed before the busy threshold is reached.
     const isAllowed = (row.flags & ALLOW_BUSY) !== 0 && (script.isBusy || row.group === 'scripting')
     if (isAllowed) return row
     if (script.isBusy) return this.#reject(session, row, script.busyError)
@@ -454,14 +473,20 @@ export class Dispatch {
     return null
   }
 
-  /** Each owner needs memory. A full one refuses at once, also inside MULTI as Redis does; the primary also checks the others. */
+  /**
+   * A write needs memory on every owner. A full owner rejects it immediately, even inside MULTI, as Redis does. The
+   * primary also checks the other owners.
+   */
   #lacksRoom(isFull: boolean, row: CommandRow, args: Args): boolean {
     const { router } = this.#node
     if (router === null) return isFull
     return isFull ? !router.hasKeysElsewhere(row, args) : router.growsFullOwner(row, args)
   }
 
-  /** Evicts keys. Evictions are not a client's write, so no reply waits until a quorum has them. */
+  /**
+   * Evicts keys and returns whether enough memory was freed. Evictions are not client writes, so no reply waits for
+   * them to commit.
+   */
   #makesRoom(): boolean {
     const isRoomMade = this.#eviction.makeRoom()
     this.#node.router?.forgetWritten()
@@ -519,7 +544,7 @@ export class Dispatch {
     return row.name === 'exec' ? this.#mayReplicateAny(session.transaction) : this.#mayReplicate(row, args)
   }
 
-  /** A script with the flag `no-writes` does not. */
+  /** Scripts flagged `no-writes` never replicate. */
   #mayReplicate(row: CommandRow, args: Args): boolean {
     if ((row.flags & (WRITE | MAY_REPLICATE)) === 0) return false
     return row.script === undefined || needsWriteQuorum(this.#node.scripting, row, args)
@@ -532,7 +557,7 @@ export class Dispatch {
 
   /** CLIENT REPLY OFF and SKIP: removes the reply to this request from the buffer. */
   #mute(session: Session, row: CommandRow | null, before: number): void {
-    // Acknowledgements of subscriptions are messages, not replies.
+    // Subscription acknowledgments are push messages, not replies.
     if (row !== null && (row.flags & PUBSUB) !== 0 && row.name !== 'publish' && row.name !== 'spublish')
       return
     if (session.replyMode === 'skip-next') session.replyMode = 'skip'
@@ -543,12 +568,12 @@ export class Dispatch {
   }
 }
 
-/** The request waits, and will be dispatched again: CLIENT REPLY SKIP is still meant for it. */
+/** Preserves CLIENT REPLY SKIP for a held request that will be dispatched again. */
 function keepSkip(session: Session): void {
   if (session.replyMode === 'skip') session.replyMode = 'skip-next'
 }
 
-/** The error quotes the client's arguments, cut and made printable as Redis does (%.128s). */
+/** Quotes the client's arguments, truncated and sanitized as in Redis (%.128s). */
 function unknownCommand(args: Args): string {
   let shown = ''
   for (let i = 1; i < args.count && shown.length < 128; i++) {

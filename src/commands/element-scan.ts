@@ -1,9 +1,9 @@
 /**
- * Element scan [Machine]: the common part of HSCAN, SSCAN and ZSCAN (and partly SCAN): reads cursor, MATCH and COUNT in
- * Redis' order of checks, and writes a cursor with a list whose length is known only at its end.
+ * Logic shared by HSCAN, SSCAN, ZSCAN and, in part, SCAN. Parses the cursor, MATCH and COUNT in Redis' validation
+ * order, and writes a reply whose array length is only known at the end.
  *
- * A cursor is the hash to continue from, 0 at the start and at the end. Small collections are returned complete. The
- * pattern is not copied out of the request's bytes.
+ * A cursor is the hash to resume from; it is 0 at the start and end of a scan. Small collections are returned in full.
+ * The pattern is read in place from the request buffer.
  */
 
 import { matchesAll, matchesGlob } from '../config/glob.ts'
@@ -15,14 +15,14 @@ const COUNT_DEFAULT = 10
 const UINT64_LIMIT = 2n ** 64n
 
 export class ElementScan {
-  /** As the client sent it. Beyond 2^53: the nearest double. */
+  /** The cursor sent by the client, rounded to the nearest double beyond 2^53. */
   cursor = 0
   count = COUNT_DEFAULT
-  /** Argument number of the pattern, 0 if every element matches. */
+  /** Index of the pattern argument, or 0 if every element matches. */
   patternArgument = 0
-  /** Argument number of TYPE's value, 0 without TYPE (SCAN only). */
+  /** Index of the TYPE value, or 0 if absent (SCAN only). */
   typeArgument = 0
-  /** NOVALUES of HSCAN, or WITHTYPE of SCAN, which only Upstash has. */
+  /** Set by HSCAN's NOVALUES or SCAN's WITHTYPE (an Upstash extension). */
   hasFlag = false
   #mark = 0
   #taken = 0
@@ -32,7 +32,7 @@ export class ElementScan {
     return this.cursor % 2 ** 32
   }
 
-  /** Reads the arguments of HSCAN, SSCAN or ZSCAN. Returns the entry to scan, or 0 if the command was replied to. */
+  /** Parses the arguments of HSCAN, SSCAN or ZSCAN. Returns the entry to scan, or 0 if a reply was already written. */
   open(call: Call, type: number): number {
     if (!this.readCursor(call, 2)) return 0
     const ref = call.findTyped(1, type)
@@ -45,7 +45,7 @@ export class ElementScan {
     return 0
   }
 
-  /** Reads the cursor at argument i. False: invalid, and the error is replied. */
+  /** Parses the cursor at argument i. Writes an error reply and returns false if invalid. */
   readCursor(call: Call, i: number): boolean {
     this.cursor = readCursor(call.args.bytes, call.args.starts[i]!, call.args.ends[i]!)
     if (this.cursor === this.cursor) return true
@@ -53,7 +53,7 @@ export class ElementScan {
     return false
   }
 
-  /** Reads the options from argument i on. False: invalid, and the error is replied. */
+  /** Parses the options starting at argument i. Writes an error reply and returns false if invalid. */
   readOptions(call: Call, i: number, takesType: boolean, flag?: string): boolean {
     const args = call.args
     this.count = COUNT_DEFAULT
@@ -85,7 +85,7 @@ export class ElementScan {
     return matchesGlob(args.bytes, args.starts[i]!, args.ends[i]!, bytes, start, end, false)
   }
 
-  /** Writes the start of the reply. The caller then writes elements, reports their number to `took`, and calls `end`. */
+  /** Starts the reply. The caller then writes elements, counts them with `addCount`, and calls `end`. */
   begin(call: Call, nextCursor: number): void {
     call.reply.array(2)
     call.reply.bulkText(String(nextCursor))

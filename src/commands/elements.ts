@@ -1,6 +1,6 @@
 /**
- * Elements [Rule]: the commands that hashes and sets have in common: they remove elements by name, scan them, or choose some
- * at random. store/collections/elements.ts defines how both are stored.
+ * Operations shared by hash and set commands: removal by name, scanning and random sampling. The storage format is in
+ * store/collections/elements.ts.
  */
 import {
   countElements,
@@ -19,7 +19,7 @@ import { ElementScan } from './element-scan.ts'
 
 const scan = new ElementScan()
 
-/** HDEL and SREM: removes the named elements, and the key with the last one. */
+/** HDEL and SREM: removes the given elements, and deletes the key if it becomes empty. */
 export function removeElements(call: Call, type: number, eventClass: number, event: string): void {
   const { args, space, reply } = call
   let ref = call.findTypedForWrite(1, type)
@@ -42,7 +42,7 @@ export function removeElements(call: Call, type: number, eventClass: number, eve
   reply.integer(removed)
 }
 
-/** HSCAN and SSCAN: a small collection is returned complete, a large one in portions. */
+/** HSCAN and SSCAN: returns a small collection in full and a large one in batches. */
 export function scanElements(call: Call, type: number): void {
   const { space, reply } = call
   const ref = scan.open(call, type)
@@ -65,7 +65,7 @@ export function scanElements(call: Call, type: number): void {
   scan.end(call)
 }
 
-/** Visits `count` different random elements; the collection must have more. */
+/** Visits `count` distinct random elements. The collection must hold more than `count`. */
 export function eachRandomElement(call: Call, ref: number, count: number, visit: ElementVisitor): void {
   const { space, node } = call
   const random = (): number => node.ports.random32()

@@ -1,11 +1,13 @@
 /**
- * Execute [Machine]: runs one row for one session, with all that goes with a call: statistics, slow log, the effect of
- * `self` rows, error counts, reply limit, memory budget. Only replay.ts and the scratch store also call handlers.
+ * Executes one command for a session and does the surrounding bookkeeping: statistics, slow log, `self` effects, error
+ * counts, reply limit and memory budget. The only other callers of command handlers are replay.ts and the scratch
+ * store.
  *
- * Timing: cheap constant-time rows are timed in runs (two clock readings for a whole pipeline of SETs). All other rows
- * are timed one by one, for the slow log and the latency monitor. In scripts, a sample of the short calls is timed.
+ * Cheap constant-time commands are timed in batches (two clock reads for a whole pipeline of SETs). All others are
+ * timed individually for the slow log and latency monitor. Short calls inside scripts are sampled.
  *
- * A forwarded request is counted by its coordinator (session/reply-tally.ts). Only the commands of its script count here.
+ * A forwarded request is counted by its coordinator (session/reply-tally.ts). Only the commands its script runs are
+ * counted here.
  */
 
 import type { Args } from '../../resp/index.ts'
@@ -25,16 +27,16 @@ import { hasLongerArgument, STRING_TOO_LONG, stringBytesMax } from './strings/st
 const RUN_CALLS_MAX = 256
 const SMALL_REQUEST_BYTES = 65536
 const ERROR_MARK = 45
-/** So many keys of one request count for the hot keys. */
+/** Maximum number of keys per request that are sampled for hot-key detection. */
 const NOTED_KEYS_MAX = 16
-/** A write that has taken longer than this, and than sending its value would, is replicated as its result. */
+/** A write is replicated by value if it took longer than this plus the estimated time to send the value. */
 const EXPENSIVE_US = 10_000
 const SENT_BYTES_PER_US = 20
 
 export class Executor {
   readonly call: Call
   readonly replyLimit: ReplyLimit
-  /** First clock reading since the client's turn began (0: none yet), and the latest one. */
+  /** The first clock reading of the client's turn (0 if none yet), and the latest one. */
   firstUs = 0
   lastUs = 0
   readonly #node: NodeState
@@ -42,11 +44,11 @@ export class Executor {
   #runCalls = 0
   #isRunForwarded = false
   #runStartUs = 0
-  /** Nesting level: the commands that EXEC runs are timed one by one, never in runs. */
+  /** Nesting depth. Commands inside EXEC are always timed individually. */
   #depth = 0
-  /** The script that has just ended replied with the error of one of its commands. */
+  /** True if the script that just ended returned an error from one of its commands, which has already been counted. */
   #isErrorCounted = false
-  /** Where the effects of the request begin that waits for a long script. */
+  /** Start of the effects of the request that is suspended on a long script. */
   #suspended: { readonly effectCount: number; readonly version: number } | null = null
 
   constructor(node: NodeState, call: Call) {
@@ -55,20 +57,20 @@ export class Executor {
     this.replyLimit = new ReplyLimit(call)
   }
 
-  /** True while a command runs that is timed on its own. Only such commands write log lines. */
+  /** True while an individually timed command is running. Only those commands write log lines. */
   get isInCommand(): boolean {
     return this.#depth > 0
   }
 
   beginTurn(nowMs: number): void {
     this.endTurn()
-    // Time stands still in a script: no key expires between two of its commands.
+    // Time is frozen during a script, so no key expires between its commands.
     if (this.#node.scripting.long !== null) return
     this.call.nowMs = nowMs
     this.call.space.nowMs = nowMs
   }
 
-  /** Adds the open run of cheap calls to the statistics. */
+  /** Flushes the current timing batch to the statistics. */
   endTurn(): void {
     const row = this.#runRow
     if (row === null) return
@@ -89,10 +91,10 @@ export class Executor {
     return this.lastUs
   }
 
-  /** Runs a client's request and shows it to the monitors. */
+  /** Runs a client's request and feeds it to MONITOR clients. */
   serve(session: Session, row: CommandRow, args: Args, mayBlock: boolean): void {
     this.execute(session, row, args, mayBlock)
-    // A script shows itself, before its commands.
+    // A script feeds the monitors itself, so that it appears before its commands.
     if (this.#node.monitors.isWatched && row.script === undefined) this.show(session, row, args)
   }
 
@@ -102,7 +104,7 @@ export class Executor {
     this.#node.monitors.feed(session, args, this.call.nowMs)
   }
 
-  /** Runs the row. False: the client is blocked and got no reply yet. */
+  /** Runs the command. Returns false if the client blocked without a reply. */
   execute(session: Session, row: CommandRow, args: Args, mayBlock: boolean): boolean {
     const call = this.call
     const writer = session.writer
@@ -157,7 +159,7 @@ export class Executor {
     if (client.tracker !== null) trackRead(this.call, client, row, args)
   }
 
-  /** As with keys that expire, the reply to a request does not wait until other owners have heard of it. */
+  /** As with key expiry, the reply does not wait for these removals to replicate. */
   #expireFields(row: CommandRow, args: Args, isInner: boolean): void {
     const { call } = this
     if (call.space.fieldExpiries!.earliestMs > call.nowMs) return
@@ -165,14 +167,20 @@ export class Executor {
     if (!isInner) this.#node.router?.forgetWritten()
   }
 
-  /** The user may have changed since the request was queued. False: the error is replied. */
+  /**
+   * Rechecks ACLs, which may have changed since the request was queued. Writes an error reply and returns false if
+   * denied.
+   */
   admitsQueued(session: Session, row: CommandRow, args: Args): boolean {
     const refusal = session.user.isUnrestricted ? undefined : refusalOf(this.call, session, row, args, 'exec')
     if (refusal !== undefined) session.writer.error(refusal)
     return refusal === undefined
   }
 
-  /** For each command of a transaction or script. A read is limited by its reply. False: the error is replied. */
+  /**
+   * Checks the budget before each command of a transaction or script. Writes an error reply and returns false if it is
+   * exhausted. Reads are exempt because the reply limit bounds them.
+   */
   #fitsBudget(session: Session, row: CommandRow, args: Args): boolean {
     const { budget } = this.call
     if (budget.admitsNextCommand() || isStoppable(row, args)) return true
@@ -181,7 +189,7 @@ export class Executor {
     return false
   }
 
-  /** Runs a queued row inside EXEC, then restores the call's fields for the EXEC itself. */
+  /** Runs a queued command inside EXEC, then restores the call's fields for the EXEC itself. */
   executeQueued(session: Session, row: CommandRow, args: Args): void {
     const call = this.call
     const { args: outerArgs, row: outerRow } = call
@@ -197,11 +205,11 @@ export class Executor {
     call.isBlocked = false
   }
 
-  /** Runs a command of a script. The monitors of the node that runs the script see it. */
+  /** Runs a command issued by a script and feeds it to this node's monitors. */
   executeForScript(session: Session, row: CommandRow, args: Args): void {
     session.replyStart = session.writer.length
     if (!this.#fitsBudget(session, row, args)) return
-    // No parser has checked these arguments. RESTORE checks the value in its payload.
+    // These arguments bypassed the parser's length checks. RESTORE checks the value in its payload itself.
     if (!this.#isSmall(args) && row.name !== 'restore' && hasLongerArgument(args, stringBytesMax(this.call)))
       return session.writer.error(STRING_TOO_LONG)
     this.execute(session, row, args, false)
@@ -220,7 +228,7 @@ export class Executor {
     call.row = row
   }
 
-  /** After `endScript` of a script that has ended in a thread; its reply begins at `replyStart`. */
+  /** Records statistics for a script that finished on the worker thread. Call after `endScript`. */
   countResumed(row: CommandRow, startUs: number, replyStart: number): void {
     const { args, reply, session } = this.call
     this.endTurn()
@@ -230,14 +238,17 @@ export class Executor {
     if (reply.bytes[replyStart] === ERROR_MARK) this.#countError(row, session, replyStart)
   }
 
-  /** A request with long scripts has ended: all its effects are one atomic write. */
+  /** Ends a request that ran long scripts, grouping all its effects into one atomic write. */
   endSuspended(): void {
     const { effectCount, version } = this.#suspended!
     this.#suspended = null
     this.call.effects.endCommand(effectCount, version)
   }
 
-  /** False: time a cheap command on its own, as its arguments are large or the slow log wants to see every command. */
+  /**
+   * False if even a cheap command must be timed individually, because its arguments are large or the slow log needs
+   * every command.
+   */
   #isSmall(args: Args): boolean {
     return args.requestEnd - args.requestStart < SMALL_REQUEST_BYTES && !this.#node.slowLog.wantsCheapCommands
   }
@@ -318,7 +329,10 @@ export class Executor {
     if (!call.isBlocked && reply.bytes[before] !== ERROR_MARK) router.onUnchanged(call.session, row, args)
   }
 
-  /** Every replica and every restart would repeat the work of an expensive request. Commands that are timed in runs are cheap. */
+  /**
+   * Replicates an expensive request by value, since otherwise every replica and every restart would repeat the work.
+   * Batch-timed commands are always cheap.
+   */
   #recordSelfEffect(call: Call, row: CommandRow, args: Args): void {
     const startUs = this.lastUs
     const excessUs = row.isTimedInRuns ? 0 : this.#readUs() - startUs - EXPENSIVE_US

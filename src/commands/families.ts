@@ -1,4 +1,6 @@
-/** Families [Table]: all command rows of the node, by family. A family that is not listed does not exist. */
+/**
+ * The registry of all command definitions, grouped by family. A new family must be added here.
+ */
 
 import { aclCommands } from './acl/acl.ts'
 import { bitfieldCommands } from './bitmaps/bitfield.ts'

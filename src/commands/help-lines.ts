@@ -1,4 +1,6 @@
-/** Help lines [Rule]: writes the reply to a container's HELP sub-command in Redis' layout. */
+/**
+ * Formats HELP subcommand replies in the Redis layout.
+ */
 import type { ReplyWriter } from '../../resp/index.ts'
 
 export function writeHelp(reply: ReplyWriter, container: string, lines: readonly string[]): void {

@@ -1,11 +1,11 @@
 /**
- * Mesh scope [Rule]: makes a command about clients or slow requests act on all nodes, because a plain client cannot choose its
- * node. The command runs here first. Then the other nodes run the same request, and their replies are merged into this one.
+ * Fans out CLIENT and SLOWLOG commands to all nodes, since a non-cluster client cannot choose its node. The command
+ * runs locally first; the peers then run the same request and all replies are merged.
  */
 import { ReplyWriter, SlabPool } from '../../resp/index.ts'
 import type { Call } from './call.ts'
 
-/** Writes one reply for those of all nodes. The first is that of this node; the others are of the same type. */
+/** Merges the nodes' replies into one. The local reply comes first, followed by peer replies of a compatible type. */
 export type Merge = (replies: readonly Buffer[], merged: ReplyWriter) => void
 
 const MINUS = 45
@@ -15,19 +15,22 @@ export function hasMeshScope({ session }: Call): boolean {
   return !(session.caller ?? session).isNodeScope
 }
 
-/** Is this request run by other nodes too? */
+/** True if the request also runs on the other nodes. */
 export function isAtAllNodes(call: Call): boolean {
   return call.node.others !== null && hasMeshScope(call)
 }
 
-/** The subscriptions or monitors of this node have changed. Its reply, from `start` on, promises that all nodes know it. */
+/**
+ * Holds the reply that begins at `start` until all nodes have received this node's updated subscription or monitor
+ * counts.
+ */
 export function replyWhenCounted(call: Call, start: number): void {
   if (call.mayBlock) call.node.others?.awaitCounts(call.session, start)
 }
 
 /**
- * This node has run the request, and has replied from `start` on. Inside a transaction or script no reply can wait. There the
- * other nodes run the request too, but the reply stays that of this node.
+ * Runs the request on the peers and merges their replies into the local reply that begins at `start`. A transaction or
+ * script cannot wait, so there the peers still run the request but only the local reply is returned.
  */
 export function runAtOtherNodes(call: Call, start: number, merge: Merge = keepOwn): void {
   const { args, node, reply, session } = call
@@ -37,12 +40,12 @@ export function runAtOtherNodes(call: Call, start: number, merge: Merge = keepOw
   const { connection } = session
   const own = reply.cut(start)
   const place = connection.reserveReply()
-  // One client must not fill the links with questions.
+  // Pause the connection so that one client cannot flood the peer links.
   connection.hold()
   node.others!.run(args, protocol, (replies) => {
     const merged = new ReplyWriter(new SlabPool(0, 256))
     merged.protocol = protocol
-    // An error of this node says only that the client is not here.
+    // A local error only means that the target client is not connected to this node.
     const fitting = replies.filter((one) => (own[0] === MINUS ? one[0] !== MINUS : one[0] === own[0]))
     merge([own, ...fitting], merged)
     if (merged.bytes[0] === MINUS) node.statistics.countErrorReply(merged.bytes, 0, merged.length)
@@ -55,7 +58,7 @@ function keepOwn([own]: readonly Buffer[], merged: ReplyWriter): void {
   merged.raw(own!, 0, own!.length)
 }
 
-/** The number in the first line of the reply that begins at `start`. */
+/** Parses the integer on the first line of the reply that begins at `start`. */
 export function numberAt(reply: Buffer, start: number): number {
   return Number.parseInt(reply.toString('latin1', start + 1, reply.indexOf('\r\n', start)), 10) || 0
 }

@@ -1,7 +1,7 @@
 /**
- * Random count [Rule]: the count of SRANDMEMBER, HRANDFIELD and ZRANDMEMBER. Positive: that many different elements.
- * Negative: that many draws, with repeats. Redis accepts 2^63 draws and crashes on them; here the draws and the bytes
- * of their reply are limited, and beyond the limits the reply is an error.
+ * Handles the count argument of SRANDMEMBER, HRANDFIELD and ZRANDMEMBER. A positive count samples distinct elements; a
+ * negative count samples with replacement. Redis accepts 2^63 samples and crashes. Here both the sample count and the
+ * reply size are capped, and exceeding either is an error.
  */
 import { INT64_MIN, NOT_AN_INTEGER, OUT_OF_RANGE, SYNTAX_ERROR } from './arguments.ts'
 import type { Call } from './call.ts'
@@ -9,7 +9,7 @@ import type { Call } from './call.ts'
 export const DRAWS_MAX = 1 << 24
 const DRAWN_BYTES_MAX = 1 << 29
 
-/** Reads the count at argument i. NaN: invalid, and the error is replied. */
+/** Parses the count at argument i. Writes an error reply and returns NaN if invalid. */
 export function readRandomCount(call: Call, i: number): number {
   const count = call.integer(i)
   if (count !== count) call.reply.error(NOT_AN_INTEGER)
@@ -20,7 +20,7 @@ export function readRandomCount(call: Call, i: number): number {
   return count
 }
 
-/** Reads `[count [option]]` of HRANDFIELD or ZRANDMEMBER. NaN: invalid, and the error is replied. */
+/** Parses `[count [option]]` for HRANDFIELD or ZRANDMEMBER. Writes an error reply and returns NaN if invalid. */
 export function readCountAndOption(call: Call, option: string): number {
   const { args, reply } = call
   const count = args.count > 2 ? readRandomCount(call, 2) : 1

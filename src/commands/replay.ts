@@ -1,13 +1,13 @@
 /**
- * Replay [Machine]: applies effects (effect-log.ts) to a store, so that it ends up with the same values, versions and
- * expiries as the store they were recorded on. conflict-rule.ts decides whether an effect may be applied.
+ * Applies effects (effect-log.ts) to a store, reproducing the values, versions and expiries of the store that recorded
+ * them. conflict-rule.ts decides whether an effect may be applied. Outcomes:
  *
- *   applied         applied now or earlier
- *   base-mismatch   not applied: `refusal` says whether the base version is missing or a newer version is here
- *   broken          not a valid effect; nothing was changed, and the bytes after it cannot be trusted
+ *   applied         applied now or previously
+ *   base-mismatch   not applied; `refusal` says whether the base version is missing or the local version is newer
+ *   broken          malformed effect; nothing was changed, and the following bytes cannot be trusted
  *
- * A replayed effect builds no reply, is subject to no limit of this node, sends no keyspace event, changes no statistics and
- * wakes no blocked client. Only clients that WATCH the key are told.
+ * Replay builds no replies, ignores this node's limits, emits no keyspace events, updates no statistics and wakes no
+ * blocked clients. It only invalidates WATCH and, on the primary, client tracking.
  */
 
 import { Args, DiscardingWriter, SlabPool } from '../../resp/index.ts'
@@ -46,14 +46,14 @@ import { isServed } from './keys/served-slots.ts'
 
 export type ReplayOutcome = 'applied' | 'base-mismatch' | 'broken'
 
-/** gap: the base version is missing, only the whole entry helps. ahead: a newer version is here. */
+/** `gap`: the base version is missing, so the full entry is needed. `ahead`: the local version is newer. */
 export type ReplayRefusal = 'gap' | 'ahead'
 
 /** Fixed bytes at the start of an entry's body: type and expiry. */
 const HEAD_BYTES = 9
-/** Bytes of an Origin (effect-log.ts): the key that a TAKE effect reads its value from. */
+/** Encoded size of an Origin (effect-log.ts), which identifies the source of a TAKE effect. */
 const ORIGIN_BYTES = 14
-/** Suffix of a temporary key: holds a new value until all its bytes have proved valid. */
+/** Suffix of the temporary key that holds a new value until it is fully validated. */
 export const STAGING_MARK = Buffer.from('\0staging', 'latin1')
 
 const NO_VIEW: DataView = new DataView(new ArrayBuffer(0))
@@ -68,16 +68,16 @@ INCOMING[EFFECT_EXPIRE] = 'expire'
 INCOMING[EFFECT_TAKE] = 'put'
 
 export class Replay {
-  /** The reason of the last base mismatch. */
+  /** The reason for the last base mismatch. */
   refusal: ReplayRefusal = 'gap'
-  /** Fields of the effect read last; its key lies in the bytes it was read from. */
+  /** Fields of the most recently read effect. The key offsets point into the input buffer. */
   verb = 0
   database = 0
   version = 0
   term = 0
   keyStart = 0
   keyEnd = 0
-  /** Of a plain string. */
+  /** Set only on the plain-string fast path. */
   expiryMs = 0
   readonly #node: NodeState
   readonly #space: Keyspace
@@ -90,10 +90,10 @@ export class Replay {
   #base = 0
   #baseTerm = 0
   #keyArgument = 0
-  /** Where the effect begins and ends in its bytes. */
+  /** The effect's byte range in the input buffer. */
   #start = 0
   #end = 0
-  /** Of the bytes of the effect. */
+  /** View over the input buffer. */
   #view = NO_VIEW
 
   constructor(node: NodeState, table: CommandTable) {
@@ -115,12 +115,12 @@ export class Replay {
     this.#watchObserver = { onCreated: null, onChanged: touch, onRemoved: touch }
   }
 
-  /** Applies the effect at the reader's position and moves the reader behind it. */
+  /** Reads and applies the next effect, advancing the reader. */
   apply(input: ByteReader, nowMs: number): ReplayOutcome {
     return this.read(input) ? this.applyRead(nowMs) : 'broken'
   }
 
-  /** Reads the effect at the reader's position and moves the reader behind it. False: the bytes are no valid effect. */
+  /** Reads the next effect, advancing the reader. Returns false if it is malformed. */
   read(input: ByteReader): boolean {
     this.#start = input.position
     this.verb = this.#readEffect(input)
@@ -131,20 +131,20 @@ export class Replay {
     return true
   }
 
-  /** True if the effect read last may need more memory. */
+  /** True if the current effect may need more memory. */
   get isGrowth(): boolean {
     if (this.verb === EFFECT_RUN) return ((this.#table.find(this.#args)?.flags ?? 0) & DENYOOM) !== 0
     if (this.verb === EFFECT_EDIT) return addsEntry(this.#args)
     return this.verb === EFFECT_PUT || (this.verb === EFFECT_TAKE && this.#staysAtOrigin)
   }
 
-  /** True if the result of the effect read last does not depend on what its key holds. */
+  /** True if the current effect's result does not depend on the key's previous value. */
   get setsWholeKey(): boolean {
     const { verb } = this
     return verb === EFFECT_PUT || verb === EFFECT_REMOVE || (verb !== EFFECT_TAKE && this.#base === 0)
   }
 
-  /** Applies the effect read last. */
+  /** Applies the most recently read effect. */
   applyRead(nowMs: number): ReplayOutcome {
     const outcome = this.#applyRead(nowMs)
     if (this.#space.journal !== null && outcome === 'applied') this.#report(this.#space.journal)
@@ -190,13 +190,13 @@ export class Replay {
     }
   }
 
-  /** No more effects follow in these bytes: they are not kept alive. */
+  /** Drops references to the input buffer so that it can be garbage collected. */
   release(): void {
     this.#args.clear()
     this.#view = NO_VIEW
   }
 
-  /** The most frequent effect: a plain string that replaces another one, or gets a new key. */
+  /** Fast path for the most common effect: a plain string that overwrites another string or creates a key. */
   #takesPlain(): boolean {
     const args = this.#args
     const { bytes } = args
@@ -209,7 +209,7 @@ export class Replay {
     return applyPlain(this.#space, this, bytes, start + STRING_HEAD_BYTES, args.ends[1]!)
   }
 
-  /** Reads header and arguments. Returns the verb, or 0 if the bytes are no valid effect. */
+  /** Reads the header and arguments. Returns the verb, or 0 if the effect is malformed. */
   #readEffect(input: ByteReader): number {
     const head = this.#head
     const at = input.position
@@ -289,7 +289,10 @@ export class Replay {
     return this.#args.bytes[this.#args.ends[2]! - 1] === 1
   }
 
-  /** The key takes the value of another key. If that key has another version here, only the whole entry helps. */
+  /**
+   * Moves or copies another key's value to this key. If the source has a different version locally, the full entry is
+   * needed.
+   */
   #take(ref: number): ReplayOutcome {
     const { bytes, ends, starts } = this.#args
     const space = this.#space
@@ -313,7 +316,10 @@ export class Replay {
     return 'base-mismatch'
   }
 
-  /** Leaves a tombstone for a key that does not exist here: it was removed, or expired at the time the effect names. */
+  /**
+   * Adds a tombstone for a key that does not exist locally. The key was either deleted or expired at the time given in
+   * the effect.
+   */
   #addTombstone(): void {
     const { database, keyStart, keyEnd, version, term } = this
     const removedMs = this.#args.count === 2 ? this.#expiryAt(0) : wallMsOf(version)
@@ -329,8 +335,8 @@ export class Replay {
   }
 
   /**
-   * The key's entry, or 0. If a newer effect builds on no entry, and the one here has an expiry, then it had expired at the
-   * primary. No clock is needed to tell that.
+   * Returns the key's entry, or 0. If a newer effect has no base entry while the local entry has an expiry, the key
+   * must have expired on the primary, so it is expired here without consulting a clock.
    */
   #peekLiving(verb: number): number {
     const space = this.#space
@@ -383,7 +389,7 @@ export class Replay {
       space.changed(made)
       return 'applied'
     }
-    // A broken new value must not destroy the old one: read the new value under a temporary key first.
+    // Decode under a temporary key first, so that a corrupt value cannot destroy the existing one.
     let staging = args.bytes.subarray(keyStart, keyEnd)
     do staging = Buffer.concat([staging, STAGING_MARK])
     while (space.peek(this.database, staging, 0, staging.length) !== 0)
@@ -396,7 +402,7 @@ export class Replay {
     return 'applied'
   }
 
-  /** Creates the effect's entry under a key that has none. 0: the value is broken, and nothing was created. */
+  /** Decodes the effect's value into a new key. Returns 0, creating nothing, if the value is corrupt. */
   #readValue(key: Uint8Array, keyStart: number, keyEnd: number): number {
     const args = this.#args
     const input = new ByteReader(args.bytes, args.starts[1]!, args.ends[1]!)
@@ -431,7 +437,7 @@ export class Replay {
     return expiryMs >= 0 && Number.isFinite(expiryMs)
   }
 
-  /** The time at an offset of the second argument. */
+  /** Reads the timestamp at `offset` within the second argument. */
   #expiryAt(offset: number): number {
     return this.#view.getFloat64(this.#args.starts[1]! + offset, true)
   }

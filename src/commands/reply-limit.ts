@@ -1,7 +1,7 @@
 /**
- * Reply limit [Machine]: stops a request that only reads when its reply grows longer than `proto-max-reply-len`. A command that
- * may have written is not stopped: its client has to learn the result. If such a command can repeat a value at will, it asks
- * `isReplyFull` and ends early, or calls `reserveReply` before its first change.
+ * Aborts a read-only request whose reply exceeds `proto-max-reply-len`. A command that may have written is not aborted,
+ * because the client needs the result. A write that can repeat a value arbitrarily often must either check
+ * `isReplyFull` and stop early, or call `reserveReply` before its first change.
  */
 import type { Args, GrowthLimit, ReplyWriter } from '../../resp/index.ts'
 import type { Call, RunningRow } from './call.ts'
@@ -9,13 +9,13 @@ import { ADMIN, READONLY, WRITE } from './command.ts'
 import { CommandStopped } from './request-budget.ts'
 
 export const REPLY_TOO_LONG = 'ERR the reply would be longer than proto-max-reply-len allows'
-/** The limit for clients of the HTTP port, at whichever node their request runs, and for a read that has failed over. */
+/** Lower limit for HTTP clients (on whichever node the request runs) and for reads that have failed over. */
 export const SHORT_REPLY_BYTES_MAX = 32 * 2 ** 20
 const RESPONSE_TOO_LONG = `ERR max response size exceeded (${SHORT_REPLY_BYTES_MAX} bytes): request less at a time`
 const TOO_LONG_TO_REPEAT =
   'TIMEOUT no reply from the primary of the slot: this long read may have crashed that node, so it is not retried on another node'
 
-/** For the lines around a value of the greatest length, and for room that is reserved and not used. */
+/** Slack for the RESP framing around a maximum-length value, and for reserved but unused buffer space. */
 const MARGIN_BYTES = 65_536
 
 export class ReplyLimit implements GrowthLimit {
@@ -38,7 +38,7 @@ export class ReplyLimit implements GrowthLimit {
     const { args, budget, node, reply, row, session } = call
     if (row.isBulkPop) return checkPoppedBytes(call, neededLength - session.replyStart)
     if (!isStoppable(row, args)) return
-    // What can be stored can be read, unless an operator has said otherwise.
+    // Any value that can be stored must be readable, unless the operator has set the limit explicitly.
     const valueBytesMax = Math.max(budget.limits.stringBytesMax, budget.limits.collectionBytesMax)
     const isOneValue =
       reply.length === session.replyStart && neededLength - reply.length <= valueBytesMax + MARGIN_BYTES
@@ -47,7 +47,7 @@ export class ReplyLimit implements GrowthLimit {
     stopReply(call)
   }
 
-  /** True if the error has stopped a command, for its reply or its budget. The client then gets an error in place of the partial reply. */
+  /** If `error` is a reply-limit or budget abort, replaces the partial reply with its message and returns true. */
   takes(error: unknown, replyFrom: number): boolean {
     this.isRunning = false
     if (!(error instanceof CommandStopped)) return false
@@ -58,7 +58,10 @@ export class ReplyLimit implements GrowthLimit {
   }
 }
 
-/** True if the request changes nothing. Commands such as INFO and COMMAND DOCS are among them, but have no flag that says so. */
+/**
+ * True if the request has no side effects. This includes commands such as INFO and COMMAND DOCS, which lack the
+ * READONLY flag.
+ */
 export function isStoppable(row: RunningRow, args: Args): boolean {
   if ((row.flags & WRITE) !== 0) return !row.mayWrite(args)
   return (row.flags & READONLY) !== 0 || (row.group === 'server' && (row.flags & ADMIN) === 0)
@@ -73,14 +76,17 @@ export function replyBytesMax(call: Call): number {
   return hasShortReplies(call) ? Math.min(bytes, SHORT_REPLY_BYTES_MAX) : bytes
 }
 
-/** Ends a command that has changed nothing yet with the error of the limit. */
+/** Aborts the command with the reply-limit error. The command must not have changed anything yet. */
 export function stopReply(call: Call): never {
   const isShort = hasShortReplies(call) && replyBytesMax(call) === SHORT_REPLY_BYTES_MAX
   if (!isShort) throw new CommandStopped(REPLY_TOO_LONG)
   throw new CommandStopped(call.session.hasFailedOver ? TOO_LONG_TO_REPEAT : RESPONSE_TOO_LONG)
 }
 
-/** For a write that can repeat a value at will: stops it, before its first change, if it would reply with too many bytes. */
+/**
+ * Aborts a write whose reply would be too large. Writes that can repeat a value arbitrarily often call this before
+ * their first change.
+ */
 export function reserveReply(call: Call, bytes: number): void {
   if (bytes > MARGIN_BYTES && !call.isReplay && bytes > replyBytesMax(call)) stopReply(call)
 }

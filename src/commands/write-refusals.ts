@@ -1,17 +1,17 @@
 /**
- * Write refusals [Rule]: why a primary refuses a write before it runs.
+ * Conditions under which a primary rejects a write before running it.
  */
 import type { NodeState } from '../session/node-state.ts'
 import { OUT_OF_MEMORY } from './arguments.ts'
 
 const NO_REPLICAS = 'NOREPLICAS Not enough good replicas to write.'
-/** Clients know the first word as "no room". */
+/** Uses the OOM prefix, which clients already recognize as "out of space". */
 const DISK_FULL =
   'OOM command not allowed when the disk of a node is nearly full: free up space, or remove keys'
 
 /**
- * The error for any write; undefined: there is none. min-replicas-to-write is checked before the write, as in Redis. How many
- * copies confirm it afterwards is a matter of write-consistency.
+ * Returns an error message if writes are currently refused. As in Redis, min-replicas-to-write is checked before the
+ * write; write-consistency determines how many owners must acknowledge it afterward.
  */
 export function writeRefusal({ config, disk, replicas, replicasMin }: NodeState): string | undefined {
   if (replicasMin === 0) return disk?.writeRefusal
@@ -19,7 +19,7 @@ export function writeRefusal({ config, disk, replicas, replicasMin }: NodeState)
   return inStep < replicasMin ? NO_REPLICAS : disk?.writeRefusal
 }
 
-/** The error for a write that needs room, when an owner has none. */
+/** The error message for a write that needs space when an owner's memory or disk is full. */
 export function noRoomError({ disk }: NodeState): string {
   return disk?.isFull || disk?.isPeerFull ? DISK_FULL : OUT_OF_MEMORY
 }

@@ -1,6 +1,6 @@
 /**
- * Assignment [Data]: a directive and the text it is set to in one place, before any check. `place`
- * is shown in errors: `redis.conf:12`, `--maxmemory`, `HYPERCACHE_MAXMEMORY`.
+ * An unvalidated directive value from one configuration source. `location` identifies it in error messages:
+ * `redis.conf:12`, `--maxmemory`, `HYPERCACHE_MAXMEMORY`.
  */
 import type { Directive } from './directive.ts'
 
@@ -10,7 +10,7 @@ export interface Assignment {
   readonly place: string
 }
 
-/** The result of reading one source. Errors and notices are complete sentences with their place. */
+/** The result of parsing one source. Errors and notices are complete messages that include their location. */
 export interface Reading {
   readonly assignments: Assignment[]
   readonly errors: string[]
@@ -21,7 +21,7 @@ export function emptyReading(): Reading {
   return { assignments: [], errors: [], notices: [] }
 }
 
-/** Does the directive take several words? The others take exactly one. */
+/** True if the directive takes multiple arguments. All others take exactly one. */
 export function takesWords(row: Directive): boolean {
   return (
     row.type === 'list' ||

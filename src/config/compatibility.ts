@@ -1,6 +1,5 @@
 /**
- * Compatibility [Table]: the Redis directives that are accepted without effect. Each row takes one line, and a group of rows
- * shares one explanation.
+ * Redis directives that are accepted for compatibility but have no effect, grouped by reason.
  */
 import {
   type Directive,
@@ -13,12 +12,12 @@ import {
 
 type More = Partial<Directive>
 
-/** Rows that are accepted with the same notice. */
+/** Marks directives as ignored, with a shared explanation. */
 function withoutEffect(notice: string, rows: readonly Directive[]): Directive[] {
   return rows.map((row) => ({ ...row, notice }))
 }
 
-/** A setting of a missing feature: any value but the default is refused. */
+/** Marks a directive of an unsupported feature: any value other than the default is an error. */
 function refused(refusal: string, row: Directive): Directive {
   return { ...row, refusal }
 }
@@ -48,7 +47,7 @@ function bytes(name: string, value: number, range: [number, number | bigint], do
   return row(name, 'bytes', String(value), doc, { min: range[0], max: range[1] })
 }
 
-/** One of several words. The default is the first unless `value` is given. */
+/** An enum directive. The default is the first value unless `value` is given. */
 function choice(name: string, values: readonly string[], doc: string, value = values[0]!): Directive {
   return row(name, 'enum', value, doc, { values })
 }

@@ -1,9 +1,9 @@
 /**
- * Config [Machine]: the values of all directives of one node, the source of each value, and the listeners for changes.
+ * A node's configuration: the value of every directive, its source, and its change listeners.
  *
- * Values are read by name; a name of the wrong type does not compile. Code on a hot path copies
- * the value into a field of its own and updates it in `onChange`. Several changes in one call are
- * made all together or not at all. Secrets are returned by `text` and `requested` only.
+ * Values are read by name, and using the wrong accessor type is a compile error. Hot paths cache a value in their own
+ * field and refresh it in `onChange`. Multiple changes in one call are atomic. `get` and `describe` redact secrets;
+ * `text`, `requested`, `configured` and `rewrite` do not.
  */
 
 import { takesWords } from './assignment.ts'
@@ -27,7 +27,7 @@ import { isRelated, relationProblems } from './relations.ts'
 import type { Parsed, Value } from './value.ts'
 import { quoteWord, splitWords } from './words.ts'
 
-/** In order of precedence; but `runtime` simply overrides the value before it. */
+/** In increasing order of precedence. `runtime` (CONFIG SET) always replaces the previous value. */
 export type Source = 'default' | 'container' | 'file' | 'environment' | 'flag' | 'secret-file' | 'runtime'
 
 /** Secrets from these sources are available again after a restart, so CONFIG REWRITE does not write them to the file. */
@@ -37,11 +37,14 @@ interface Slot {
   readonly row: Directive
   value: Value
   source: Source
-  /** What a restart would give. */
+  /** The value and source that a restart would produce. */
   started: { readonly value: Value; readonly source: Source }
-  /** The text of the last CONFIG SET, before a cap has lowered it. */
+  /** The value given to the last CONFIG SET, before any cap was applied. */
   requested?: string
-  /** Without a line in the file, a restart would derive another value: from the node's memory, or from requirepass. */
+  /**
+   * True if the file needs an explicit line, because a restart would otherwise derive a different value from the node's
+   * memory or requirepass.
+   */
   needsLine?: boolean
   readonly listeners: (() => void)[]
   apply?: () => string | undefined
@@ -56,7 +59,7 @@ export interface Described {
 
 const HIDDEN = '(hidden)'
 
-/** Parsed once for all nodes of a process. Values never change: a directive gets a new one. */
+/** Parsed once and shared by all nodes in the process, which is safe because `Value` objects are immutable. */
 let defaults: readonly Value[] | undefined
 
 function validValue(parsed: Parsed): Value {
@@ -65,7 +68,7 @@ function validValue(parsed: Parsed): Value {
 }
 
 export class Config {
-  /** The disk has a key with which it can encrypt the secrets of CONFIG SET. */
+  /** True if the persistence layer has a key for encrypting secrets set by CONFIG SET. */
   canStoreSecrets = false
   private readonly slots: Map<string, Slot>
   private readonly containerBytes: number | undefined
@@ -83,7 +86,7 @@ export class Config {
     this.followMemory()
   }
 
-  /** The memory that the node may take; Infinity: it has no limit. It changes with `maxmemory`. */
+  /** The node's total memory budget, or Infinity if unlimited. Depends on `maxmemory`. */
   get memoryBytes(): number {
     return nodeMemory(this.number('maxmemory'), this.containerBytes)
   }
@@ -92,7 +95,7 @@ export class Config {
     return this.slots.get(name)!.value.number
   }
 
-  /** Is the directive `yes`? */
+  /** Returns the value of a boolean directive. */
   is(name: ClaimName): boolean {
     return this.slots.get(name)!.value.number === 1
   }
@@ -113,20 +116,21 @@ export class Config {
     return this.slots.get(name)!.source
   }
 
-  /** Calls `changed` when the value has changed, after all changes of the same call are made. */
+  /** Registers a change listener. It runs after all changes from the same call have been applied. */
   onChange(name: DirectiveName, changed: () => void): void {
     this.slots.get(name)!.listeners.push(changed)
   }
 
   /**
-   * For values that can fail when they are put to use, such as the name of a file. `apply` runs once for a CONFIG SET of any of
-   * these directives, even to the same value, as in Redis. If it returns a problem, all values stay as they were.
+   * Registers a hook for values that can fail when applied, such as file names. As in Redis, `apply` runs once per
+   * CONFIG SET of any of these directives, even if the value is unchanged. If it returns an error, all changes are
+   * rolled back.
    */
   onApply(names: readonly DirectiveName[], apply: () => string | undefined): void {
     for (const name of names) this.slots.get(name)!.apply = apply
   }
 
-  /** At start: sets immutable directives too. Returns the error, without the name. */
+  /** Sets any directive, including an immutable one, at startup. Returns an error message without the directive's name. */
   assign(row: Directive, text: string, source: Source): string | undefined {
     const slot = this.slots.get(row.name)!
     const parsed = parseValue(row, text, slot.value)
@@ -143,14 +147,14 @@ export class Config {
     return this.slots.get(row.name)!.value.text !== row.default
   }
 
-  /** CONFIG SET of one directive. Returns the error in the words of Redis, without `ERR `. */
+  /** CONFIG SET for one directive. Returns the Redis error message without the `ERR ` prefix. */
   set(name: string, text: string): string | undefined {
     return this.setMany([name, text])
   }
 
   /**
-   * CONFIG SET name text [name text ...]: all or nothing. Texts are latin1, one character a byte.
-   * `isLocal`: is the client on this machine (enable-protected-configs local)?
+   * Atomically applies CONFIG SET name value [name value ...]. Strings are latin1, one character per byte. `isLocal` is
+   * true for a loopback client (see enable-protected-configs).
    */
   setMany(pairs: readonly string[], isLocal = false): string | undefined {
     const refused = this.refusePairs(pairs, isLocal)
@@ -166,15 +170,15 @@ export class Config {
     return problem === undefined ? undefined : failed(pairs[0]!, problem)
   }
 
-  /** The whole value that CONFIG SET has given the directive, for the other nodes. Each of them applies its own cap. */
+  /** Returns the uncapped CONFIG SET value for propagation to other nodes, each of which applies its own cap. */
   requested(row: Directive): string {
     const { requested, value } = this.slots.get(row.name)!
     return requested ?? value.text
   }
 
   /**
-   * Takes the valid texts that CONFIG SET has given the mesh at other nodes. They may contradict the other values of this node.
-   * Then the directives that depend on each other stay as they are, and the problem is returned.
+   * Applies validated CONFIG SET values received from other nodes. If they conflict with this node's other values,
+   * leaves the interdependent directives unchanged and returns the error.
    */
   adopt(texts: ReadonlyMap<Directive, string>): string | undefined {
     const changes = [...texts].map(
@@ -185,29 +189,35 @@ export class Config {
     return problem
   }
 
-  /** What a restart would give the directive; undefined: the configuration does not set it. */
+  /**
+   * Returns the value that a restart would produce, or undefined if the startup configuration does not set the
+   * directive.
+   */
   configured(row: Directive): string | undefined {
     const { source, value } = this.slots.get(row.name)!.started
     return source === 'default' ? undefined : value.text
   }
 
-  /** These directives get their configured values again. Returns the relation that this would violate. */
+  /** Reverts these directives to their startup values. Returns an error if that would violate a constraint. */
   revert(rows: readonly Directive[]): string | undefined {
     const slots = rows.map(({ name }) => this.slots.get(name)!).filter(({ source }) => source === 'runtime')
     return this.change(new Map(slots.map((slot) => [slot, slot.started.value])), true)
   }
 
-  /** The directives of the mesh get the values of the start again. */
+  /** Reverts all directives that CONFIG SET replicates across the mesh to their startup values. */
   forgetMesh(): void {
     this.revert(directives.filter(belongsToMesh))
   }
 
-  /** The names of the directives that have an effect, and that a restart of this node alone would set back. A disk keeps those of the mesh. */
+  /**
+   * Names of the effective directives whose runtime changes would be lost if this node restarted without peers.
+   * Replicated directives that are persisted on disk are excluded.
+   */
   get unsaved(): string[] {
     return this.changedRows.filter((row) => !this.isOnDisk(row)).map(({ name }) => name)
   }
 
-  /** The names of the directives that the configuration sets, and for which the disk keeps another value of CONFIG SET. */
+  /** Names of the directives whose configured value is overridden by a persisted CONFIG SET value. */
   get overridden(): string[] {
     const rows = this.changedRows.filter((row) => this.isOnDisk(row) && this.configured(row) !== undefined)
     return rows.map(({ name }) => name)
@@ -228,7 +238,7 @@ export class Config {
     )
   }
 
-  /** The text of `rewrite` is in the file now. Flags and the environment still win over it. */
+  /** Call after writing the output of `rewrite` to the file. Flags and environment variables still take precedence. */
   onRewritten(): void {
     for (const slot of this.slots.values()) {
       if (slot.source === 'runtime' && !this.overridesFile(slot.row.name))
@@ -236,7 +246,10 @@ export class Config {
     }
   }
 
-  /** Lets `rewrite` keep the password that the nodes prove to each other, if a restart would take a new requirepass for it. */
+  /**
+   * Makes `rewrite` pin the current peer password as mesh-password, if a restart would otherwise derive it from a
+   * changed requirepass.
+   */
   keepMeshPassword(password: string): void {
     const followsRequirepass = this.text('mesh-secret') === '' && this.source('mesh-password') === 'default'
     if (!followsRequirepass || this.text('requirepass') === password || this.overridesFile('requirepass'))
@@ -245,7 +258,7 @@ export class Config {
     this.slots.get('mesh-password')!.needsLine = true
   }
 
-  /** CONFIG GET: name, text, name, text ... of all directives that match any of the patterns. */
+  /** CONFIG GET: returns alternating names and values of all directives that match any pattern. */
   get(patterns: readonly string[]): string[] {
     const found: string[] = []
     for (const { row, value } of this.slots.values()) {
@@ -259,7 +272,7 @@ export class Config {
     return found
   }
 
-  /** CONFIG REWRITE: returns the text of the file, changed so that a restart with the file gives the present values. */
+  /** CONFIG REWRITE: returns the file's text, updated so that a restart reproduces the current values. */
   rewrite(text: string, userLines: readonly string[] = []): string {
     const kept = [...this.slots.values()].filter(
       (slot) =>
@@ -281,7 +294,7 @@ export class Config {
     return described
   }
 
-  /** All or nothing. Returns the relation that the new values would violate. */
+  /** Applies the changes atomically. Returns an error if they violate a constraint or an `apply` hook fails. */
   private change(requested: ReadonlyMap<Slot, Value>, isUndo = false): string | undefined {
     const changed = [...requested]
       .map(([slot, value]) => ({
@@ -307,7 +320,7 @@ export class Config {
     return undefined
   }
 
-  /** One maxmemory is set for nodes of all sizes, and must not get a small one killed. */
+  /** CONFIG SET maxmemory applies to nodes of all sizes, so cap it to keep a small node from being OOM-killed. */
   private capped({ row, started }: Slot, value: Value): Value {
     if (row.name !== 'maxmemory') return value
     const limitOf = ({ number }: Value): number => number || Number.POSITIVE_INFINITY
@@ -324,7 +337,7 @@ export class Config {
     return source === 'environment' || source === 'flag'
   }
 
-  /** Returns the directives that have changed. */
+  /** Recomputes the defaults that scale with the node's memory, and returns the entries that changed. */
   private followMemory(): Slot[] {
     const changed: Slot[] = []
     for (const slot of this.slots.values()) {
@@ -383,7 +396,7 @@ function failed(name: string, reason: string): string {
 }
 
 function visible(row: Directive, value: Value): string {
-  // Redis 7.0 does not print the n behind an A. Other nodes and the rewritten file need it.
+  // Redis 7.0 omits `n` after `A` in CONFIG GET. The stored value keeps it for peers and CONFIG REWRITE.
   if (row.type === 'keyspace-events') return value.text.replace('An', 'A')
   return row.isSecret && value.text !== '' ? HIDDEN : value.text
 }
@@ -393,14 +406,14 @@ const HEADING = '# Generated by CONFIG REWRITE'
 interface Setting {
   readonly row: Directive
   readonly value: Value
-  /** The default of the row has to be written too, because a start without the line may give another value. */
+  /** Write the directive even at its default value, because omitting it could yield a different value at startup. */
   readonly needsLine?: boolean
 }
 
 /**
- * Updates the text of a configuration file to the present values with as few changes as possible. Comments, order and correct
- * lines stay as they are. A line with an old value gets the new one. A value without a line is appended if it is not the default.
- * Directives that are not in `settings` are left alone.
+ * Updates a configuration file's text with minimal changes. Comments, ordering and up-to-date lines are preserved,
+ * outdated lines are replaced, and missing non-default values are appended. Directives not in `settings` are left
+ * alone.
  */
 function rewriteFile(text: string, settings: readonly Setting[]): string {
   const byRow = new Map(settings.map((setting) => [setting.row, setting]))
@@ -435,7 +448,7 @@ function splitLines(text: string): string[] {
   return lines
 }
 
-/** Does this text, parsed on its own, give the complete present value? */
+/** True if `text`, parsed on its own, yields the complete current value. */
 function saysValue({ row, value }: Setting, text: string): boolean {
   const parsed = parseValue(row, text, undefined)
   return 'value' in parsed && parsed.value.text === value.text

@@ -1,36 +1,42 @@
 /**
- * Container memory [Rule]: finds the memory limit of this process's cgroup, and derives the default of maxmemory from it.
- * Without that default a node grows until the kernel kills it, and the other owners of its keys at the same moment. The limits
- * of replies, scripts and forwarded requests are shares of the same memory.
+ * Reads the process's cgroup memory limit and derives the default maxmemory from it. Without that default, a node would
+ * grow until it is OOM-killed, at about the same time as the other owners of its keys. The limits for replies, scripts
+ * and forwarded requests are fractions of the same memory.
  */
 import type { ReadFile } from './read-file.ts'
 
 const MEBIBYTE = 1_048_576
-/** What a node under full load takes besides its data: heap, buffers, free parts of segments. See test/bench/container-limit.ts. */
+/**
+ * Non-data memory of a fully loaded node: heap, buffers and unused parts of segments. See
+ * test/bench/container-limit.ts.
+ */
 const PROCESS_BYTES = 256 * MEBIBYTE
-/** When long values replace short ones, both take memory: long values lie outside the arena, which shrinks only later. */
+/**
+ * When long values replace short ones, both temporarily occupy memory: long values are stored outside the arena, which
+ * only shrinks later.
+ */
 const RESIDENT_PER_DATA_BYTE = 2
-/** A container that is too small for full load can still hold some data. */
+/** Minimum fraction for data, so that a container too small for full load is still usable. */
 const DATA_SHARE_MIN = 1 / 16
-/** Shares of less memory would refuse ordinary requests. */
+/** Limits derived from less memory than this would reject ordinary requests. */
 const MEMORY_BYTES_MIN = 128 * MEBIBYTE
 
-/** cgroup v2 and v1: the line in /proc/self/cgroup that has the path of the group, and where its limit is. */
+/** For cgroup v2 and v1: the /proc/self/cgroup line that holds the group's path, and the location of its limit file. */
 const HIERARCHIES = [
   { line: /^0::(.*)$/m, mount: '/sys/fs/cgroup', file: 'memory.max' },
   { line: /^\d+:[^:]*\bmemory\b[^:]*:(.*)$/m, mount: '/sys/fs/cgroup/memory', file: 'memory.limit_in_bytes' },
 ] as const
 
 /**
- * The lowest limit of the group and its ancestors; undefined if none is below the memory of the machine.
- * process.constrainedMemory() ignores ancestors, where a systemd slice, a pod or an ECS task has its limit.
+ * Returns the lowest limit of the cgroup and its ancestors, or undefined if none is below the machine's memory.
+ * process.constrainedMemory() ignores ancestors, which is where a systemd slice, pod or ECS task sets its limit.
  */
 export function containerLimit(readFile: ReadFile, machineBytes: number): number | undefined {
   const read = (path: string): string => {
     try {
       return readFile(path)
     } catch {
-      // Other systems have no cgroups, and a container sees only a part of the path.
+      // Non-Linux systems have no cgroups, and a container sees only part of the hierarchy.
       return ''
     }
   }
@@ -47,20 +53,20 @@ export function containerLimit(readFile: ReadFile, machineBytes: number): number
   return lowest < machineBytes ? lowest : undefined
 }
 
-/** maxmemory, as the directive is written, for each of the nodes that share the limit. */
+/** Returns the per-node maxmemory, in directive syntax, when `nodeCount` nodes share the limit. */
 export function maxmemoryWithin(limitBytes: number, nodeCount: number): string {
   const share = limitBytes / nodeCount
   const bytes = Math.max((share - PROCESS_BYTES) / RESIDENT_PER_DATA_BYTE, share * DATA_SHARE_MIN)
   return `${Math.ceil(bytes / MEBIBYTE)}mb`
 }
 
-/** The memory that a node may take: what `maxmemoryWithin` needs for this maxmemory, unless the container has less. */
+/** Returns a node's total memory budget: the inverse of `maxmemoryWithin`, capped at the container limit. */
 export function nodeMemory(maxmemoryBytes: number, containerBytes = Number.POSITIVE_INFINITY): number {
   if (maxmemoryBytes === 0) return containerBytes
   return Math.min(containerBytes, PROCESS_BYTES + maxmemoryBytes * RESIDENT_PER_DATA_BYTE)
 }
 
-/** A limit that follows the memory of the node. `bytesMax`: the limit of a node with much memory, or with no limit. */
+/** Returns a fraction of the node's memory, rounded down to whole MiB and capped at `bytesMax`. */
 export function shareOf(memoryBytes: number, share: number, bytesMax: number): number {
   return Math.min(
     bytesMax,

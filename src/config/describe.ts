@@ -1,6 +1,6 @@
 /**
- * Describe [Rule]: generates `--help` and docs/run/configuration.md from the directive table. A test
- * compares the page with the file, so both always match the rows.
+ * Generates `--help` and docs/run/configuration.md from the directive definitions. A test checks that the committed
+ * page is up to date.
  */
 import { belongsToMesh, type Directive } from './directive.ts'
 import { directives, meaningfulDirectives } from './directives.ts'
@@ -73,7 +73,7 @@ function usedRow(row: Directive): string {
   return `| \`${row.name}\` | ${kind(row)} | ${code(row.default)} | ${when} | ${escapeCell(row.doc)}${scope}${older} |`
 }
 
-/** Each reason once, with the directives that it concerns. */
+/** Lists the ignored directives, grouped by reason. */
 function acceptedLines(): string[] {
   const rows = directives.filter((row) => meaning(row) === 'accepted')
   return [...new Set(rows.map(({ notice }) => notice))].flatMap((reason) => {

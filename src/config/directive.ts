@@ -1,6 +1,6 @@
 /**
- * Directive [Data]: one row of the configuration table. A directive is declared once: CONFIG GET,
- * SET and REWRITE, files, environment, flags, `--help` and docs/run/configuration.md all use its row.
+ * The definition of a configuration directive. It is the single source for CONFIG GET, SET and REWRITE, files,
+ * environment variables, flags, `--help` and docs/run/configuration.md.
  */
 export type DirectiveType =
   | 'int'
@@ -24,11 +24,11 @@ export interface Directive {
   readonly name: string
   readonly type: DirectiveType
   readonly default: string
-  /** Unless the directive is set, it is at most this share of the node's memory (container-memory.ts). */
+  /** Caps the default at this fraction of the node's memory (container-memory.ts). */
   readonly memoryShare?: number
   readonly min?: number | bigint
   readonly max?: number | bigint
-  /** A value outside these limits is not refused but set to the nearer limit, as Redis does for `hz`. */
+  /** Values outside this range are clamped rather than rejected, as Redis does for `hz`. */
   readonly clamp?: readonly [low: number, high: number]
   readonly values?: readonly string[]
   readonly unit?: Unit
@@ -37,34 +37,37 @@ export interface Directive {
   readonly pattern?: RegExp
   /** The error when `pattern` does not match. */
   readonly patternText?: string
-  /** May CONFIG SET change it? */
+  /** Whether CONFIG SET may change it. */
   readonly isMutable: boolean
-  /** CONFIG SET changes only the node that gets it. Any other directive that it may change belongs to the mesh. */
+  /** CONFIG SET affects only the receiving node. Other mutable directives are replicated across the mesh. */
   readonly isPerNode?: boolean
-  /** Nodes that were started with different values are reported (mesh-wide.ts). */
+  /** Must be identical on all nodes; mismatches are reported (mesh-wide.ts). */
   readonly isMeshWide?: boolean
   /** CONFIG SET also needs `enable-protected-configs`. */
   readonly isProtected?: boolean
-  /** Never printed: not by CONFIG GET, not by describe(), not in an error. */
+  /** Redacted from CONFIG GET, describe() and error messages. */
   readonly isSecret?: boolean
-  /** The value may have several lines. Only for a secret that is fixed at start: nothing prints it. */
+  /** Allows a multi-line value. Only for immutable secrets, which are never printed. */
   readonly hasLines?: boolean
-  /** The value of this directive names a file; the file's content becomes the value of the directive named here. */
+  /** This directive is a file path, and the file's content becomes the value of the directive named here. */
   readonly contentOf?: string
   /** Older names that Redis still accepts; CONFIG GET returns them in addition to the name. */
   readonly aliases?: readonly string[]
-  /** Further names for flags, environment and files only. */
+  /** Additional names accepted only in flags, environment variables and files. */
   readonly spellings?: readonly string[]
   readonly doc: string
-  /** Accepted for compatibility; the sentence says why the directive has no effect here. */
+  /** Set if the directive is accepted only for compatibility. Explains why it has no effect. */
   readonly notice?: string
-  /** Any value but the default is an error with this text: to ignore it silently would be dangerous. */
+  /** Error message for any non-default value. Set when silently ignoring the directive would be dangerous. */
   readonly refusal?: string
-  /** Redis can change this immutable one, so CONFIG SET accepts the value that it has, and refuses others with this sentence. */
+  /**
+   * For directives that are mutable in Redis but not here: CONFIG SET accepts the current value and rejects any other
+   * with this message.
+   */
   readonly restartHint?: string
 }
 
-/** Does CONFIG SET change the directive on all nodes? */
+/** True if CONFIG SET changes the directive on all nodes. */
 export function belongsToMesh({ isMutable, isPerNode, notice, refusal }: Directive): boolean {
   return isMutable && !isPerNode && notice === undefined && refusal === undefined
 }

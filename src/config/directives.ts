@@ -1,6 +1,6 @@
 /**
- * Directives [Table]: all rows in one list, and lookups by name. A name, an older name and a spelling lead to the same row.
- * The names of numbers, booleans, texts and lists have separate types, so that a misspelt or misused name does not compile.
+ * The registry of all directives, with lookup by name, alias or alternative spelling. Number, boolean, text and list
+ * directives have separate name types, so a misspelled or misused name is a compile error.
  */
 
 import { manyProcessRows, singleProcessRows } from './compatibility.ts'
@@ -65,18 +65,18 @@ for (const row of directives) {
   for (const spelling of row.spellings ?? []) index(bySpelling, spelling, row)
 }
 
-/** Finds a row by the names that CONFIG accepts, ignoring case. */
+/** Case-insensitive lookup by the names that CONFIG accepts. */
 export function findDirective(name: string): Directive | undefined {
   return byName.get(name.toLowerCase())
 }
 
-/** The directives among the names and texts of a CONFIG SET that belong to the mesh. */
+/** Returns the directives in a CONFIG SET name/value list that are replicated across the mesh. */
 export function meshRowsOf(pairs: readonly string[]): Directive[] {
   const rows = pairs.map((word, at) => (at % 2 === 0 ? findDirective(word) : undefined))
   return rows.filter((row): row is Directive => row !== undefined && belongsToMesh(row))
 }
 
-/** Finds a row by the names that a file, the environment or a flag may use, ignoring case. */
+/** Case-insensitive lookup by the names accepted in files, environment variables and flags. */
 export function findSpelling(name: string): Directive | undefined {
   return bySpelling.get(name.toLowerCase())
 }
@@ -111,13 +111,13 @@ function editDistance(a: string, b: string, limit: number): number {
   return above[b.length]!
 }
 
-/** The part of a configuration that rules over several directives read. */
+/** The subset of `Config` needed for cross-directive validation. */
 export interface DirectiveValues {
   number(name: NumberName): number
   is(name: ClaimName): boolean
   text(name: TextName): string
   words(name: ListName): readonly string[]
-  /** As CONFIG GET: names and texts in turn. */
+  /** Like CONFIG GET: returns alternating names and values. */
   get(patterns: readonly string[]): string[]
   differsFromDefault(row: Directive): boolean
 }

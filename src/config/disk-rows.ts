@@ -1,5 +1,6 @@
 /**
- * Disk rows [Table]: whether a node keeps its data in files, where, and when a write counts as stored. The names are those of Redis.
+ * Persistence directives: whether and where a node stores its data, and when a write counts as durable. Names match
+ * Redis.
  */
 import { type Directive, INT_MAX, INT64_MAX } from './directive.ts'
 

@@ -1,11 +1,10 @@
 /**
- * Glob [Rule]: matches byte strings against patterns of `*`, `?`, `[a-z]`, `[^a-z]` and `\x`, for KEYS, the SCAN family,
- * PSUBSCRIBE and CONFIG GET. Same results as Redis' stringmatchlen, its corner cases included: ranges compare signed
- * bytes and may be written backwards, an unterminated class ends with the pattern, and the empty string matches the empty
- * pattern only.
+ * Glob matching on byte strings (`*`, `?`, `[a-z]`, `[^a-z]`, `\x`) for KEYS, the SCAN family, PSUBSCRIBE and CONFIG
+ * GET. Matches Redis' stringmatchlen, including its corner cases: ranges compare signed bytes and may be reversed, an
+ * unterminated class ends with the pattern, and the empty string matches only the empty pattern.
  *
- * Every token except `*` takes exactly one byte, so only the last star ever has to be retried: the time is at most
- * pattern length x string length, never exponential, and nothing is allocated.
+ * Every token except `*` consumes exactly one byte, so only the last star needs backtracking. Matching takes O(pattern
+ * length x string length) time and allocates nothing.
  */
 const STAR = 42
 const QUESTION_MARK = 63
@@ -39,7 +38,7 @@ export function matchesGlob(
     const next = token < patternEnd ? step(pattern, token, patternEnd, bytes[at]!, ignoresCase) : 0
     if (next !== 0) {
       token = next
-      // No bytes left: a longer star would leave fewer still, so this result is final.
+      // The input is exhausted. Extending the star would leave even fewer bytes, so this result is final.
       if (++at === end) return skipStars(pattern, token, patternEnd) === patternEnd
     } else {
       if (tokenAfterStar === -1 || ++starEnd === end) return false
@@ -120,7 +119,7 @@ function lower(byte: number): number {
   return byte >= 65 && byte <= 90 ? byte + 32 : byte
 }
 
-/** For the names of directives, commands and libraries, in which case means nothing. */
+/** Case-insensitive match for directive, command and library names. */
 export function matchesName(pattern: string, name: string): boolean {
   const bytes = Buffer.from(pattern + name, 'latin1')
   return matchesGlob(bytes, 0, pattern.length, bytes, pattern.length, bytes.length, true)

@@ -1,5 +1,5 @@
 /**
- * HTTP rows [Table]: the HTTP port of a node and the tokens that open it. Redis has none of these directives.
+ * Directives for the HTTP port and its access tokens. None of them exist in Redis.
  */
 import type { Directive } from './directive.ts'
 

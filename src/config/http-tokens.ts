@@ -1,9 +1,9 @@
 /**
- * HTTP tokens [Table]: the directives whose values open the HTTP port, and the access that each of them gives.
+ * Maps the HTTP token directives to the access level that each grants.
  */
 import type { Config } from './config.ts'
 
-/** The least access first: if two directives have the same value, the token gets the lesser access. */
+/** Ordered from least to most privileged. If two tokens have the same value, the lower privilege applies. */
 export const TOKENS = [
   ['http-metrics-token', 'metrics'],
   ['http-read-token', 'read'],
@@ -15,7 +15,10 @@ export function hasTokens(config: Config): boolean {
   return TOKENS.some(([directive]) => config.text(directive) !== '')
 }
 
-/** The variables that `Redis.fromEnv()` of @upstash/redis reads. A real token is never printed; without one, any word works. */
+/**
+ * The environment variables for `Redis.fromEnv()` in @upstash/redis. Never prints a real token. If none is configured,
+ * any value works.
+ */
 export function upstashVariables(url: string, config: Config): string {
   const name =
     config.text('http-token') === '' && config.text('requirepass') !== '' ? 'requirepass' : 'http-token'

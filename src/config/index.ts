@@ -1,6 +1,6 @@
 /**
- * Configuration index [Data]: the public interface of the configuration. It exports `loadConfig` for the
- * start, `Config` for the running node, the bits of keyspace events, and the pages generated from the table.
+ * The configuration module's public interface: `loadConfig` for startup, `Config` for the running node, keyspace event
+ * flags, and the generated help and documentation.
  */
 export { Config, type Described, type Source } from './config.ts'
 export { shareOf } from './container-memory.ts'

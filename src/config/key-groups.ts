@@ -1,11 +1,14 @@
 /**
- * Key group presets [Table]: the patterns that the word `presets` stands for in the directive `key-groups`. Each keeps the
- * keys of one queue or limiter of a library in one slot, as the library's scripts need it.
+ * The patterns that `presets` expands to in the `key-groups` directive. Each keeps all keys of one queue or rate
+ * limiter in a single slot, as the library's scripts require.
  */
 export const PRESETS_WORD = 'presets'
 export const PATTERNS_MAX = 32
 
-/** Printable ASCII without braces. The first byte is no star, as rules are found by it; a star needs a byte to end at. */
+/**
+ * Printable ASCII without braces. No leading `*`, because rules are indexed by their first byte, and no `**`, because a
+ * star matches up to the next literal byte.
+ */
 export const GROUP_PATTERN = /^(?!\*)(?!.*\*\*)[!-z|~]{1,64}$/
 
 export const PRESETS: readonly string[] = [
@@ -23,7 +26,7 @@ export const PRESETS: readonly string[] = [
   'laravel-database-queues:*',
 ]
 
-/** The patterns that the words of the directive stand for. */
+/** Expands `presets` and removes duplicates. */
 export function groupPatterns(words: readonly string[]): string[] {
   return [...new Set(words.flatMap((word) => (word === PRESETS_WORD ? PRESETS : word)))]
 }

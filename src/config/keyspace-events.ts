@@ -1,6 +1,5 @@
 /**
- * Keyspace events [Rule]: converts the letters of notify-keyspace-events to bits and back. The
- * bits and the order of printed letters are those of Redis.
+ * Converts between notify-keyspace-events letters and bit flags. Bit values and letter order match Redis.
  */
 export const EVENT_KEYSPACE = 1 << 0
 export const EVENT_KEYEVENT = 1 << 1
@@ -43,7 +42,7 @@ const EVENT_ALL = CLASSES.reduce((bits, [, bit]) => bits | bit, 0)
 
 const BITS: ReadonlyMap<string, number> = new Map([...CLASSES, ...EXTRAS, ['A', EVENT_ALL]])
 
-/** The bits, or -1 when a letter names no class. */
+/** Returns the bit flags, or -1 for an unknown letter. */
 export function parseKeyspaceEvents(letters: string): number {
   let bits = 0
   for (const letter of letters) {

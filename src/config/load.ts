@@ -1,7 +1,7 @@
 /**
- * Load [Rule]: builds a Config from arguments, environment and file. Flags win over the
- * environment, the environment over the file, the file over the defaults. All errors are
- * collected, so that one start shows them all. The caller reads the sources from the system.
+ * Builds a Config from flags, environment variables, the configuration file and defaults, in decreasing order of
+ * precedence. All errors are collected so that a single startup attempt reports them together. The caller provides the
+ * I/O.
  */
 import { type Assignment, emptyReading, type Reading, takesWords } from './assignment.ts'
 import { Config, type Source } from './config.ts'
@@ -14,11 +14,11 @@ import { fromLatin1, toLatin1 } from './words.ts'
 import { TUNING_VARIABLE } from '../tuning/switch.ts'
 
 export interface Sources {
-  /** The words after the command: `hypercache start <these>`. */
+  /** The arguments after the command: `hypercache start <argv>`. */
   readonly argv: readonly string[]
   readonly environment: Environment
   readonly readFile: ReadFile
-  /** Flags of the command itself, returned in `own`. */
+  /** Flags specific to the CLI command rather than directives. Their values are returned in `own`. */
   readonly ownFlags?: readonly string[]
   /** The memory limit of the container, if it has one. */
   readonly containerBytes?: number | undefined
@@ -29,9 +29,9 @@ export interface Loaded {
   readonly config: Config
   /** The file that CONFIG REWRITE changes; empty when there is none. */
   readonly configFile: string
-  /** Sentences with their place. With any error the node must not start. */
+  /** Error messages with their locations. The node must not start if there are any. */
   readonly errors: readonly string[]
-  /** Sentences to log once the node is up. */
+  /** Messages to log once the node is up. */
   readonly notices: readonly string[]
   readonly own: ReadonlyMap<string, string>
   /** The memory limit from which maxmemory was derived; undefined if there is none, or if maxmemory was given. */
@@ -83,7 +83,7 @@ function assignAll(
   }
 }
 
-/** The file contains one line, with or without a line end. */
+/** Loads a secret from its file, stripping a trailing newline. */
 function assignContent(
   config: Config,
   { place, row, text: given }: Assignment,
@@ -128,9 +128,10 @@ interface Flags extends Reading {
 }
 
 /**
- * Converts arguments such as `file.conf --maxmemory 1gb --seeds=a:1,b:2 --dynamic-hz` to assignments. Every directive is a flag;
- * a yes/no flag needs no value. A first word without dashes is the configuration file, as for redis-server. Errors never quote a
- * stray word: it may be part of a password. Each flag in `ownNames` takes one value, which is returned unchanged.
+ * Converts arguments such as `file.conf --maxmemory 1gb --seeds=a:1,b:2 --dynamic-hz` to assignments. Every directive
+ * is a flag, and boolean flags need no value. As with redis-server, a first argument without dashes is the
+ * configuration file. Errors never quote a stray argument, since it may be part of a password. Each flag in `ownNames`
+ * takes one value, which is returned unchanged.
  */
 function readFlags(argv: readonly string[], ownNames: readonly string[] = []): Flags {
   const flags: Flags = { ...emptyReading(), action: 'start', configFile: '', own: new Map() }
@@ -151,7 +152,7 @@ function readFlags(argv: readonly string[], ownNames: readonly string[] = []): F
   return flags
 }
 
-/** The short flags of redis-cli, which people type by habit. */
+/** Short redis-cli flags that users type out of habit, mapped to the flag to suggest. */
 const LONG_FLAGS = new Map([
   ['-p', '--port'],
   ['-a', '--requirepass'],
@@ -163,7 +164,7 @@ function strayWordError(word: string): string {
   return 'an argument is neither a flag nor its value (flags begin with --, and a value with spaces needs quotes)'
 }
 
-/** Reads the values of one flag. Returns the position of the next word. */
+/** Parses one flag and its values. Returns the index of the next argument. */
 function readFlag(
   flags: Flags,
   seen: Set<Directive | string>,
@@ -209,7 +210,7 @@ function followingValues(argv: readonly string[], start: number, row: Directive 
 }
 
 export const ENVIRONMENT_PREFIX = 'HYPERCACHE_'
-/** Names the configuration file; the flag `--config` wins. */
+/** Path of the configuration file. `--config` takes precedence. */
 const CONFIG_VARIABLE = `${ENVIRONMENT_PREFIX}CONFIG`
 
 type Environment = Readonly<Record<string, string | undefined>>

@@ -1,9 +1,10 @@
 /**
- * Membership rows [Table]: how soon a silent node is suspected, declared dead and removed, and
- * which nodes continue when the mesh is split.
+ * Failure detection and split-brain directives: when an unresponsive node is suspected, declared dead and removed, and
+ * which side survives a partition.
  *
- * All must be the same on every node (`isMeshWide`): nodes with different rules or times could decide differently
- * in a split. CONFIG SET changes the times of failure detection; the rules are fixed at start. Names follow Akka and Pekko where these have one.
+ * All must be identical on every node (`isMeshWide`), or nodes could reach conflicting decisions during a partition.
+ * Failure detection timeouts can be changed with CONFIG SET; the split-brain rules are fixed at startup. Names follow
+ * Akka and Pekko where an equivalent exists.
  */
 import type { Directive } from './directive.ts'
 

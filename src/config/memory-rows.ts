@@ -1,6 +1,6 @@
 /**
- * Memory rows [Table]: memory limits, eviction, expiry, and the encoding of values. Names, ranges
- * and defaults are those of Redis 7.0, except where a row's doc gives a reason.
+ * Directives for memory limits, eviction, expiry and value encodings. Names, ranges and defaults match Redis 7.0 unless
+ * a directive's `doc` explains the difference.
  */
 import { type Directive, INT_MAX, INT64_MAX } from './directive.ts'
 

@@ -1,6 +1,6 @@
 /**
- * Memory units [Rule]: converts `64mb` to bytes as Redis does: k is 1000 and kb is 1024. Uses bigint
- * to be exact up to 64 bits; only configuration is read this way, never a command on the hot path.
+ * Parses and formats sizes such as `64mb` as Redis does: k is 1000 and kb is 1024. Uses bigint for 64-bit precision;
+ * this is only for configuration and is never on the hot path.
  */
 import { UINT64_MAX } from './directive.ts'
 
@@ -15,7 +15,7 @@ const FACTORS: ReadonlyMap<string, bigint> = new Map([
   ['gb', 1024n ** 3n],
 ])
 
-/** Bytes, at most 2^64 - 1; undefined when the text is no amount of memory. An empty text is 0, as in Redis. */
+/** Returns the size in bytes, clamped to 2^64 - 1, or undefined if invalid. An empty string is 0, as in Redis. */
 export function parseMemory(text: string): bigint | undefined {
   const match = /^(\d{0,64})([a-z]{0,2})$/i.exec(text)
   const factor = match === null ? undefined : FACTORS.get(match[2]!.toLowerCase())

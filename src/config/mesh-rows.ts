@@ -1,6 +1,6 @@
 /**
- * Mesh rows [Table]: identity of this node, addresses of its peers, replication, consistency
- * levels and rebalancing. Redis does not have most of these directives. Most are fixed at start.
+ * Directives for node identity, peer addresses, replication, consistency levels and rebalancing. Most do not exist in
+ * Redis, and most are fixed at startup.
  */
 import { type Directive, INT_MAX } from './directive.ts'
 import { GROUP_PATTERN, PATTERNS_MAX, PRESETS, PRESETS_WORD } from './key-groups.ts'

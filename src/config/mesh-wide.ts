@@ -1,9 +1,9 @@
 /**
- * Mesh-wide directives [Rule]: the values that must be the same on every node. Each node publishes them as marks
- * of four letters, so that nodes can warn when they differ. Defaults are left out, so most nodes publish nothing. Gossip carries
- * the marks of the start, and so only those of directives that CONFIG SET cannot change. The verdict asks for all.
+ * Detects mismatches in directives that must be identical on every node. Each node publishes a four-character
+ * fingerprint per non-default directive, so most nodes publish nothing. Gossip carries the startup fingerprints and
+ * therefore covers only immutable directives; the health check requests all of them.
  *
- *   12 bits of the directive's name | 12 bits of its value, in base64
+ *   fingerprint = base64(12-bit hash of the name | 12-bit hash of the value)
  */
 import { createHash } from 'node:crypto'
 import type { Config } from './config.ts'
@@ -36,7 +36,7 @@ export function areMarks(value: unknown): value is string {
   return typeof value === 'string' && MARKS.test(value)
 }
 
-/** The directives that two nodes have set differently. A directive that only a newer version knows is left out. */
+/** Returns the directives on which two nodes differ, ignoring any that this version does not know. */
 export function differingDirectives(marks: string, others: string): string[] {
   if (marks === others) return []
   const [own, theirs] = [split(marks), split(others)]

@@ -1,6 +1,6 @@
 /**
- * Parse value [Rule]: converts the text of a directive to its value, or returns the error that
- * Redis gives. Errors never quote the text: it may be a password in the wrong place.
+ * Parses a directive's value, returning the same errors as Redis. Errors never quote the input, since it may be a
+ * misplaced password.
  */
 import { type Directive, INT_MAX, INT64_MAX, TEXT_LENGTH_MAX } from './directive.ts'
 import { formatKeyspaceEvents, parseKeyspaceEvents } from './keyspace-events.ts'
@@ -10,12 +10,12 @@ import { accepted, type Parsed, refusal, type Value } from './value.ts'
 const INT64_MIN = -(2n ** 63n)
 const TOO_LONG = `argument must be at most ${TEXT_LENGTH_MAX} bytes long`
 
-/** `current` is needed by directives that are changed in part; undefined while defaults are being read. */
+/** `current` is needed by directives that allow partial updates. Pass undefined to parse a value from scratch. */
 export function parseValue(row: Directive, text: string, current: Value | undefined): Parsed {
   if ((row.hasLines ? /\0/ : /[\r\n\0]/).test(text)) return refusal('argument must not contain CR, LF or NUL')
   if (text.length > TEXT_LENGTH_MAX) return refusal(TOO_LONG)
   const parsed = parseByType(row, text, current)
-  // Other nodes and the file get the text of the value, which may be longer than the argument.
+  // Peers and the configuration file receive the canonical text, which may be longer than the input.
   if (!('error' in parsed) && parsed.value.text.length > TEXT_LENGTH_MAX) return refusal(TOO_LONG)
   if (row.refusal === undefined || 'error' in parsed || parsed.value.text === row.default) return parsed
   return refusal(row.refusal)
@@ -104,7 +104,7 @@ function parseChoice(values: readonly string[], text: string): Parsed {
   return index === -1 ? noneOf(values) : accepted(values[index]!, index)
 }
 
-/** Several of the values. The first value means that none of the others is set. */
+/** Parses a set of enum values. The first enum value stands for the empty set. */
 function parseChoices(values: readonly string[], text: string): Parsed {
   const words = text.toLowerCase().split(' ')
   if (words.some((word) => !values.includes(word))) return noneOf(values)
@@ -160,7 +160,7 @@ type PolicyLevel = 'one' | 'quorum' | 'all'
 
 export interface PolicyRule {
   readonly pattern: string
-  /** Undefined: the configured level of the node. */
+  /** If undefined, the node's configured level applies. */
   readonly read: PolicyLevel | undefined
   readonly write: PolicyLevel | undefined
 }
@@ -170,8 +170,8 @@ const LEVELS: readonly string[] = ['one', 'quorum', 'all']
 const SHAPE = 'each rule must be a pattern with READ one|quorum|all, WRITE one|quorum|all or both'
 
 /**
- * Parses `pattern READ level WRITE level, pattern ...`: keys with consistency levels other than the configured ones. The first
- * matching pattern counts, so the order is part of the value.
+ * Parses `pattern READ level WRITE level, pattern ...`, which overrides consistency levels per key pattern. Order
+ * matters: the first match wins.
  */
 function parseConsistencyPolicy(text: string): Parsed {
   const parts = text.split(',').map((part) => part.trim())
@@ -201,7 +201,7 @@ function canonicalRule([pattern, ...words]: string[]): string | undefined {
   return [pattern, ...named.map((access) => `${access} ${levels.get(access)}`)].join(' ')
 }
 
-/** The rules, from the words of the directive. */
+/** Converts the directive's canonical rule strings to objects. */
 export function policyRules(words: readonly string[]): PolicyRule[] {
   return words.map((rule) => {
     const [pattern, ...parts] = rule.split(' ')
@@ -226,8 +226,8 @@ const CLASSES: readonly string[] = ['normal', 'slave', 'pubsub']
 const WORDS_PER_CLASS = 4
 
 /**
- * Parses `class hard soft seconds ...`: how much unread output each class of client may have. Classes that are not named keep
- * their limits, so a new value is applied on top of the current one.
+ * Parses `class hard soft seconds ...`, the output buffer limits per client class. Classes that are not listed keep
+ * their current limits.
  */
 function parseOutputLimits(text: string, current: Value | undefined): Parsed {
   const limits = CLASSES.map((name, index) => {
@@ -254,7 +254,7 @@ function parseOutputLimits(text: string, current: Value | undefined): Parsed {
   return accepted(canonical.join(' '), 0, canonical)
 }
 
-/** The limit of one class, from the words of the directive. */
+/** Extracts one class's limit from the directive's tokens. */
 export function outputLimit(words: readonly string[], clientClass: ClientClass): OutputLimit {
   const at = words.indexOf(clientClass === 'replica' ? 'slave' : clientClass)
   return {

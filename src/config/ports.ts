@@ -1,12 +1,12 @@
 /**
- * Ports [Rule]: the ports of a node. Those that are not set follow from the port for clients.
+ * Computes a node's listening ports. Unset ports are derived from the client port.
  */
 import type { Config } from './config.ts'
 
 export const BUS_OFFSET = 10_000
 export const HTTP_OFFSET = 2000
 
-/** 0: the node has no such port. */
+/** A value of 0 means the port is disabled. */
 export interface Ports {
   readonly port: number
   readonly tlsPort: number
@@ -15,12 +15,12 @@ export interface Ports {
   readonly httpsPort: number
 }
 
-/** As in Redis, `port 0` beside a `tls-port` closes the plain port. Without one, it lets the system choose. */
+/** As in Redis, `port 0` disables the plaintext port if `tls-port` is set. Otherwise it selects an ephemeral port. */
 export function isTlsOnly(config: Config): boolean {
   return config.number('port') === 0 && config.number('tls-port') !== 0
 }
 
-/** `port`: the one that the node listens on, if the system has chosen it. A derived port may lie above 65535. */
+/** Pass the actual listening `port` if the OS chose it. A derived port may exceed 65535. */
 export function portsOf(config: Config, port = config.number('port')): Ports {
   const tlsPort = config.number('tls-port')
   return {

@@ -1,9 +1,9 @@
 /**
- * Read file [Rule]: converts text in the style of redis.conf to assignments, and reports errors with file and line.
+ * Parses redis.conf-style files into assignments, reporting errors with file and line.
  *
- * An included file is read at the place of its `include` line, and later lines may override it. Within
- * one file a directive set twice is an error, because one of the two lines would have no effect. Only
- * `save`, `client-output-buffer-limit` and `user` may be repeated. Errors never quote a line: it may contain a password.
+ * An `include` is expanded in place, and later lines may override it. Setting a directive twice in one file is an
+ * error, because one of the lines would have no effect. Only `save`, `client-output-buffer-limit` and `user` may be
+ * repeated. Errors never quote a line, since it may contain a password.
  */
 import { type Assignment, emptyReading, type Reading, takesWords } from './assignment.ts'
 import type { Directive } from './directive.ts'
@@ -12,7 +12,7 @@ import { fromLatin1, quoteWord, splitWords } from './words.ts'
 
 const INCLUDE_DEPTH_MAX = 8
 
-/** Returns a file's text as latin1 (one character a byte). Throws when the file cannot be read. */
+/** Returns a file's content as latin1 (one character per byte). Throws if the file cannot be read. */
 export type ReadFile = (path: string) => string
 
 export function readConfigFile(path: string, readFile: ReadFile): Reading {
@@ -101,7 +101,7 @@ function readLine(
   into.assignments.push(assignment)
 }
 
-/** The users of all files make one value, with a line for each of them. */
+/** The `user` lines of all files are combined into one multi-line value. */
 function addUser({ assignments }: Reading, row: Directive, words: readonly string[], place: string): void {
   const at = assignments.findIndex((one) => one.row === row)
   const before = at === -1 ? '' : `${assignments.splice(at, 1)[0]!.text}\n`

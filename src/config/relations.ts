@@ -1,12 +1,12 @@
 /**
- * Relations [Table]: directives whose values are valid alone but wrong together. Checked at start,
- * and whenever CONFIG SET changes a value.
+ * Constraints between directives whose values can be individually valid but inconsistent together. Checked at startup
+ * and on every CONFIG SET change.
  */
 import type { DirectiveValues, NumberName } from './directives.ts'
 import { secretProblem } from './secret-lines.ts'
 import { splitBrainSettings } from './split-brain.ts'
 
-/** After this time both sides of a split have nearly the same view of the nodes. Neither side may decide earlier. */
+/** Time for both sides of a partition to converge on nearly the same membership view. Neither side may decide earlier. */
 const SAME_VIEW_MS = 2000
 
 interface Relation {
@@ -56,7 +56,7 @@ export function isRelated(name: string): boolean {
   return name === 'save' || RELATIONS.some(({ longer, shorter }) => name === longer || name === shorter)
 }
 
-/** The violated relations, as sentences. */
+/** Returns an error message for each violated constraint. */
 export function relationProblems(config: DirectiveValues): string[] {
   const problems: string[] = []
   for (const { by = 0, longer, shorter, unit, why } of RELATIONS) {

@@ -1,6 +1,6 @@
 /**
- * Repair rows [Table]: how owners of the same keys repair differences (hinted handoff, read repair,
- * anti-entropy, rebalance), a switch for each way, and how long missed changes and tombstones are remembered.
+ * Directives for the repair mechanisms (hinted handoff, read repair, anti-entropy, scrub, rebalancing) and for hint and
+ * tombstone retention.
  */
 import type { Directive } from './directive.ts'
 

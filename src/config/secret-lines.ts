@@ -1,8 +1,8 @@
 /**
- * Secret lines [Rule]: the value of mesh-secret as text. Each line is a secret, or an edge key as `hypercache secret --edge`
- * prints it. The errors never quote a line.
+ * Parses and validates the mesh-secret value. Error messages never quote it. Each line is either a secret or an edge
+ * key, as printed by `hypercache secret --edge`:
  *
- *   edge:<id of the key>:<64 hex digits>:<ACL user>
+ *   edge:<key id>:<64 hex digits>:<ACL user>
  */
 export interface EdgeKeyText {
   readonly id: string
@@ -27,7 +27,7 @@ export function readEdgeKey(line: string): EdgeKeyText | undefined {
   return EDGE_USER.test(user) ? { id: id!, hex: hex!, user } : undefined
 }
 
-/** Undefined: the text is valid. An empty one means that there is no secret. */
+/** Returns an error message, or undefined if the text is valid. An empty string means no secret. */
 export function secretProblem(text: string, isEdgeNode: boolean): string | undefined {
   const lines = secretLines(text)
   const users = new Set(lines.map((line) => readEdgeKey(line)?.user))

@@ -1,7 +1,7 @@
 /**
- * Secret words [Rule]: finds passwords and secrets in a command line, because every user of the machine can
- * read them in the process list. Child processes get secrets through the environment, which only the same
- * user can read. In the command line that a process shows of itself, secrets are replaced by `(hidden)`.
+ * Removes secrets from command lines, which any local user can read in the process list. Child processes receive
+ * secrets through the environment, which only the same user can read. In the process title, secrets are replaced with
+ * `(hidden)`.
  */
 import type { Directive } from './directive.ts'
 import { findSpelling } from './directives.ts'
@@ -11,7 +11,7 @@ const HIDDEN = '(hidden)'
 
 interface Flag {
   readonly row: Directive
-  /** Position of the flag, and how many words it takes with its value. */
+  /** The flag's index in argv. `count` is the number of arguments it occupies, including its value. */
   readonly at: number
   readonly count: 1 | 2
   readonly text: string
@@ -19,11 +19,11 @@ interface Flag {
 
 export interface Parted {
   readonly words: readonly string[]
-  /** Environment variables for the other process, in place of the removed flags. */
+  /** Environment variables that replace the removed flags in the child process. */
   readonly environment: Readonly<Record<string, string>>
 }
 
-/** Returns secrets as environment variables, and the other words unchanged. */
+/** Moves secret flags to environment variables and leaves the other arguments unchanged. */
 export function withoutSecrets(argv: readonly string[]): Parted {
   const words = [...argv]
   const environment: Record<string, string> = {}
@@ -31,14 +31,15 @@ export function withoutSecrets(argv: readonly string[]): Parted {
   const secrets = flags.filter(isSecret)
   for (const { row, text } of secrets)
     environment[ENVIRONMENT_PREFIX + row.name.toUpperCase().replaceAll('-', '_')] = text
-  // Remove the matching secret-file flag too: a file would win over the environment, but did not win over the removed flag.
+  // Also remove the matching secret-file flag. The removed flag took precedence over it, but an environment variable
+  // would not.
   const isReplaced = ({ row }: Flag): boolean => secrets.some((one) => one.row.name === row.contentOf)
   for (const flag of flags.reverse())
     if (isSecret(flag) || isReplaced(flag)) words.splice(flag.at, flag.count)
   return { words, environment }
 }
 
-/** The same words with their secrets hidden; undefined when they contain none. */
+/** Returns the arguments with secrets redacted, or undefined if they contain none. */
 export function hiddenWords(argv: readonly string[]): readonly string[] | undefined {
   const secrets = flagsIn(argv).filter(isSecret)
   // The source of an import may have a password in its URL.

@@ -1,6 +1,6 @@
 /**
- * Server rows [Table]: listening, access, limits for each client, logging and monitoring. Names,
- * ranges and defaults are those of Redis 7.0, except where a row's doc gives a reason.
+ * Directives for networking, access control, client limits, logging and monitoring. Names, ranges and defaults match
+ * Redis 7.0 unless a directive's `doc` explains the difference.
  */
 import { type Directive, INT_MAX, INT64_MAX, UINT32_MAX } from './directive.ts'
 
@@ -111,7 +111,7 @@ export const serverRows = [
     default: String(600 * 2 ** 20),
     memoryShare: 1 / 8,
     min: 2 ** 20,
-    // A collection travels to another node in one frame.
+    // A collection must fit in a single frame to be sent to another node.
     max: 600 * 2 ** 20,
     isMutable: true,
     doc:

@@ -1,12 +1,11 @@
 /**
- * Split-brain directives [Rule]: converts the split-brain directives to settings of the resolver,
- * or returns what is wrong with them. A directive at its default counts as not set. So a directive
- * that the chosen strategy does not read is an error instead of being ignored.
+ * Validates the split-brain directives and converts them to resolver settings. A directive at its default counts as
+ * unset. Setting a directive that the chosen strategy does not use is an error rather than being ignored.
  */
 import { type ParsedSettings, parseSplitBrain, type SplitBrainSettings } from '../../gossip/index.ts'
 import { type DirectiveName, type DirectiveValues, findDirective } from './directives.ts'
 
-/** Names of our directives, and of the resolver's options. */
+/** Maps directive names to the resolver's option names. */
 const OPTIONS = {
   'split-brain-strategy': 'active-strategy',
   'split-brain-role': 'role',
@@ -51,9 +50,9 @@ function inOurNames(error: string): string {
 }
 
 /**
- * Which nodes continue, as the end of a sentence that begins with "in a split". Every strategy
- * keeps confirmed writes: removed nodes come back with their data, and a slot is not served until
- * enough of its former owners have replied (replication/recovery/recovery-quorum.ts).
+ * Describes which side survives a partition, for the startup log. Every strategy preserves acknowledged writes: removed
+ * nodes rejoin with their data, and a slot is not served until enough of its former owners have replied
+ * (replication/recovery/recovery-quorum.ts).
  */
 const SURVIVORS: Readonly<Record<SplitBrainSettings['strategy'], string>> = {
   'keep-majority': 'the larger side survives',
@@ -66,7 +65,7 @@ const SURVIVORS: Readonly<Record<SplitBrainSettings['strategy'], string>> = {
   none: 'no node is removed, and each side serves the keys for which it has a majority of the owners',
 }
 
-/** For the log of a starting node. */
+/** Describes the configured strategy for the startup log. */
 export function splitSentence(config: DirectiveValues): string {
   const strategy = config.text('split-brain-strategy') as SplitBrainSettings['strategy']
   return `in a partition ${SURVIVORS[strategy]}; acknowledged writes are kept`

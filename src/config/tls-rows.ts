@@ -1,6 +1,6 @@
 /**
- * TLS rows [Table]: the ports with TLS and the certificates of a node, with the names and defaults of Redis and Valkey. Each node
- * has files of its own, so CONFIG SET changes only the node that gets it.
+ * TLS port and certificate directives, with the names and defaults of Redis and Valkey. Each node has its own files, so
+ * CONFIG SET affects only the receiving node.
  */
 import { type Directive, INT_MAX } from './directive.ts'
 

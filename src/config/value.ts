@@ -1,8 +1,9 @@
 /**
- * Value [Data]: the value of a directive in three forms.
+ * A parsed directive value in three representations.
  *
- * `text` is the canonical form that CONFIG GET prints. `number` is the integer, the bytes, 1 or 0 for yes and
- * no, the position among `values`, or the event bits; a percentage is negative. `words` are the items of a list.
+ * - `text`: the canonical form that CONFIG GET prints.
+ * - `number`: the integer, byte count, boolean (1 or 0), enum index or event flags. A percentage is stored negated.
+ * - `words`: the items of a list.
  */
 export interface Value {
   readonly text: string

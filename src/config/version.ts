@@ -1,6 +1,6 @@
 /**
- * Version [Data]: the version of HyperCache, and the Redis version whose behaviour it follows.
+ * The HyperCache version, and the Redis version reported to clients.
  */
 export const VERSION = '0.1.0'
-/** Clients look at it before they use the expiry of fields, or their cache. */
+/** Clients check this before using hash field expiry or client-side caching. */
 export const REDIS_VERSION = '7.4.0'

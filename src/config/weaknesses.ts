@@ -1,6 +1,6 @@
 /**
- * Weaknesses [Rule]: passwords, secrets and tokens that are allowed but unsafe, for `hypercache doctor`. The sentences name
- * directives and never their values.
+ * Finds passwords, secrets and tokens that are valid but insecure, for `hypercache doctor`. Messages name directives,
+ * never their values.
  */
 import type { Config } from './config.ts'
 import { secretLines } from './secret-lines.ts'
@@ -20,11 +20,11 @@ const SECRETS = [
 ] as const
 const LENGTH_MIN = 12
 const NAMED_MAX = 5
-/** The values that our documents and examples show, or have shown. Everybody knows them. */
+/** Publicly known values that appear, or once appeared, in our documentation and examples. */
 const PUBLISHED = ['5f0c7a1e94d2b86350ae17cf', 'a-long-password']
 const LOOPBACK = /^-?(?:127\.[\d.]+|::1|localhost)$/
 
-/** A node also warns of these when it starts. */
+/** These warnings are also logged at startup. */
 export function publishedSecrets(config: Config): Weakness[] {
   return SECRETS.filter((name) =>
     secretLines(config.text(name)).some((line) => PUBLISHED.includes(line)),
@@ -38,11 +38,11 @@ function adviceFor(name: string): string {
   return `Set a new ${name}: hypercache secret prints a random one.`
 }
 
-/** What a running node knows of its ACL users. */
+/** Summary of a running node's ACL users. */
 export interface UserFacts {
-  /** The users that are on and need no password. */
+  /** Enabled users that require no password. */
   readonly openNames: readonly string[]
-  /** The files of the node have the users as they are now. */
+  /** True if the node's configuration or ACL file matches the current users. */
   readonly areSaved: boolean
 }
 

@@ -1,10 +1,10 @@
 /**
- * Words [Rule]: splits a line of a configuration file into words, and quotes a value as a word. "..."
- * supports \n \r \t \b \a \xHH and escapes; '...' supports only \'. A closing quote must end the word.
+ * Tokenizing and quoting for configuration files. Double quotes support \n \r \t \b \a \xHH and backslash escapes;
+ * single quotes support only \'. A closing quote must end the token.
  */
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' }
 
-/** The words, or undefined when a quote is not closed properly. */
+/** Returns the tokens, or undefined if a quote is not closed properly. */
 export function splitWords(line: string): string[] | undefined {
   const words: string[] = []
   let at = 0
@@ -28,7 +28,7 @@ export function splitWords(line: string): string[] | undefined {
   }
 }
 
-/** Not `\s` or `trim`: they also take the byte 0xa0, which is a part of many letters in UTF-8. */
+/** Avoids `\s` and `trim`, which also match 0xa0, a common UTF-8 continuation byte. */
 function isSpace(letter: string | undefined): boolean {
   return letter !== undefined && /[ \t-\r]/.test(letter)
 }
@@ -57,7 +57,7 @@ function readQuoted(line: string, start: number, quote: string): { text: string;
   return undefined
 }
 
-/** Formats a word for a file: without quotes where that is safe, else quoted. */
+/** Formats a token for a configuration file, quoting it only if necessary. */
 export function quoteWord(word: string): string {
   if (/^[A-Za-z0-9._/:*@%+,=$-]+$/.test(word)) return word
   let quoted = ''
@@ -70,12 +70,15 @@ export function quoteWord(word: string): string {
   return `"${quoted}"`
 }
 
-/** Values of directives are bytes, one character each, as are the arguments of clients. Node.js gives and takes decoded UTF-8. */
+/**
+ * Directive values, like client arguments, are byte strings (one character per byte), whereas Node.js APIs use decoded
+ * UTF-8.
+ */
 export function toLatin1(text: string): string {
   return Buffer.from(text).toString('latin1')
 }
 
-/** Every path must pass here on its way from a directive to the file system. */
+/** Inverse of `toLatin1`. Every path read from a directive must be converted before it is passed to the file system. */
 export function fromLatin1(bytes: string): string {
   return Buffer.from(bytes, 'latin1').toString()
 }

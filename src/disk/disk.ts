@@ -1,10 +1,10 @@
 /**
- * Disk [Machine]: the files of a node with `appendonly yes`. It checks and loads them at the start, and then keeps the log short
- * and watches the free room. docs/inside/disk.md has the whole design.
+ * Manages the files of a node with `appendonly yes`: verifies and loads them at startup, then compacts the log and
+ * monitors free space. See docs/inside/disk.md for the design.
  *
- *   read the manifest -> check all records -> cut a torn end, or put damaged files aside -> apply the records -> sync -> serve
+ *   read manifest -> verify all records -> truncate torn tail or quarantine damaged files -> replay -> sync -> serve
  *
- * Checking comes first, so that a node never holds half of a damaged disk.
+ * Verification comes first, so a node never partially loads a damaged disk.
  */
 import type { Replay } from '../commands/replay.ts'
 import type { Clock } from '../scheduling/clock.ts'
@@ -35,7 +35,7 @@ import { WriteAheadLog } from './write-ahead-log.ts'
 
 export interface DiskPorts extends Clock {
   readonly folder: Folder
-  /** Calls `run` when this round of the event loop has ended. */
+  /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void
 }
 
@@ -45,9 +45,9 @@ export interface StoredNode {
   readonly replay: Replay
 }
 
-/** A file that only takes room. It is removed when the disk is full, so that the last records and further removals fit. */
+/** A ballast file. It is truncated when the disk fills up, so that pending records and further deletions still fit. */
 const RESERVE = 'reserve'
-/** Of changes that are only in memory: those of a long script, or those that the disk does not take. */
+/** Limit on changes buffered in memory, either by a long script or because disk writes are failing. */
 export const BACKLOG_BYTES_MAX = 2 ** 30
 /** As a fraction of the node's memory: how far the data may exceed `maxmemory` when an automatic snapshot begins. */
 const SNAPSHOT_EXCESS_SHARE = 1 / 8
@@ -58,29 +58,29 @@ export class Disk implements NodeDisk {
   readonly limits = {
     stepBytes: 2 ** 16,
     syncBytes: 2 ** 20,
-    /** Checked or loaded between two rounds of the event loop. */
+    /** Bytes verified or loaded per event loop iteration. */
     loadBytes: 2 ** 20,
-    /** Zeros behind the end of the log (records.ts). */
+    /** Zeros preallocated past the end of the log (records.ts). */
     zeroBytes: 2 ** 18,
     reserveBytes: 2 ** 20,
-    /** Writes that need room are refused unless this much is free beside the next snapshot. */
+    /** Writes that add data are refused unless this much is free on top of the space for the next snapshot. */
     marginBytes: 2 ** 26,
     backlogBytesMax: BACKLOG_BYTES_MAX,
-    /** The expired keys that one record may name. */
+    /** Limit on the expired-key list in one record. */
     expiriesBytesMax: 2 ** 23,
-    /** After this time without progress, a node with peers ends, so that they take over. */
+    /** A node with peers exits after its disk has stalled this long, so that they take over. */
     stalledMsMax: 30_000,
-    /** The pause after a snapshot that has failed. */
+    /** Retry delay after a failed snapshot. */
     retryMs: 10_000,
   }
   readonly log: WriteAheadLog
   readonly manifest: ManifestCopies
-  /** Complete before `load`. */
+  /** All sections must be registered before `load`. */
   readonly sections: Section[] = []
   isLoading = true
   isFull = false
   isPeerFull = false
-  /** Do other nodes have copies of the keys? */
+  /** Whether other nodes have copies of the keys. */
   hasPeers: () => boolean = () => false
   onFullChanged: () => void = () => {}
   readonly #node: StoredNode
@@ -90,13 +90,13 @@ export class Disk implements NodeDisk {
   #snapshot: Snapshot | undefined
   #loadedKeys = 0
   #freeBytes = 0
-  /** The bytes of the logs, less those that this process has written. */
+  /** Total size of the logs minus the bytes written by this process. */
   #logBaseBytes = 0
   #hasReserve = false
-  /** The calls of `requestSnapshot`, and how many of them came before the last complete snapshot began. */
+  /** Number of `requestSnapshot` calls, and how many of them preceded the start of the last completed snapshot. */
   readonly #snapshotRequests = { made: 0, served: 0 }
   #isSnapshotPostponed = false
-  /** The replies that `holdReply` holds, and the ticket of the last ones. */
+  /** Replies held by `holdReply`, with the LSN each one is waiting for. */
   readonly #held = { connections: [] as SessionConnection[], places: [] as number[], tickets: [] as number[] }
 
   constructor(node: StoredNode, ports: DiskPorts) {
@@ -108,7 +108,8 @@ export class Disk implements NodeDisk {
     const { limits, sections } = this
     this.log = new WriteAheadLog({ ...ports, space, pause, sections, limits, makeRoom })
     this.sections.push(databasesSection(space))
-    // On a full disk, expiries must not use up the room for deletions, nor make reads wait for a record that cannot be written.
+    // On a full disk, expiries must not use up the space for deletions or block reads on a record that cannot be
+    // written.
     this.sections.push(
       expiriesSection(space, () => (this.isFull || this.log.isStuck ? 0 : limits.expiriesBytesMax)),
     )
@@ -135,9 +136,12 @@ export class Disk implements NodeDisk {
     catalog.onChanged = () => this.isLoading || this.log.onChanged()
   }
 
-  // The start
+  // Startup
 
-  /** `done` follows when the node has what its files hold. Throws a `DiskFailure`, now or in a later step, if it must not start. */
+  /**
+   * Loads the files, then calls `done`. Throws a `DiskFailure`, possibly from a later callback, if the node must not
+   * start.
+   */
   load(owner: DiskOwner, done: () => void): void {
     const { folder } = this.#ports
     const stored = this.manifest.current
@@ -183,7 +187,7 @@ export class Disk implements NodeDisk {
   readonly #apply = ({ bytes, end, number, start }: RecordReader): void => {
     const { replay, state } = this.#node
     const parts = { space: state.space, replay, sections: this.sections }
-    // The log may go on to change a key whose time has passed by now.
+    // Later log records may modify a key that has expired by now.
     state.space.isExpirySuspended = true
     if (applyOperations(parts, new ByteReader(bytes, start, end), this.#ports.wallMs())) return
     throw new DiskFailure(
@@ -191,7 +195,10 @@ export class Disk implements NodeDisk {
     )
   }
 
-  /** Without a manifest nothing says whether other nodes have copies. */
+  /**
+   * Initializes a new directory. Refuses if it has data files: without a manifest we cannot know whether other nodes
+   * have copies.
+   */
   #format(owner: DiskOwner, done: () => void): void {
     const { folder } = this.#ports
     const names = folder.names()
@@ -236,7 +243,7 @@ export class Disk implements NodeDisk {
     folder.sync(() => this.manifest.save(manifest, () => this.#open(change.owner!, 0, done)))
   }
 
-  /** A manifest that was cut short needs room again. The start waits for that. */
+  /** Rewriting a truncated manifest needs free space, so startup retries until there is some. */
   readonly #tickWhileLoading = (): void => {
     if (!this.isLoading) return
     this.#ports.after(TICK_MS, this.#tickWhileLoading)
@@ -244,7 +251,7 @@ export class Disk implements NodeDisk {
     this.manifest.retry()
   }
 
-  /** What a killed process has written may still be in the cache of the kernel, so all logs are synced before the node serves. */
+  /** Syncs all logs before serving, because a killed process may have left writes in the page cache. */
   #open(owner: DiskOwner, lastRecord: number, done: () => void): void {
     const { folder } = this.#ports
     const manifest = this.manifest.current!
@@ -304,7 +311,7 @@ export class Disk implements NodeDisk {
   holdReply({ connection, isProxied }: Session, length: number): void {
     const { log } = this
     const { ticket } = log
-    // No write runs on a disk without room, and reads must not wait for the operator.
+    // Writes are refused while the disk is full, and reads must not block until an operator frees space.
     if (ticket <= log.confirmed || isProxied || log.isIdleWhileStuck) return
     const { connections, places, tickets } = this.#held
     const last = tickets.length - 1
@@ -334,7 +341,7 @@ export class Disk implements NodeDisk {
     this.log.whenSynced(run)
   }
 
-  /** The files hold something that must not stay. A snapshot replaces them as soon as there is room for one. */
+  /** Schedules a snapshot as soon as there is space for one, to purge data that must not remain in the files. */
   requestSnapshot(): void {
     this.#snapshotRequests.made++
   }
@@ -373,7 +380,7 @@ export class Disk implements NodeDisk {
     return true
   }
 
-  /** Calls `done` when all changes are synced, and the disk says so. */
+  /** Calls `done` once all changes are synced and a trailing record marks them as synced. */
   finish(done: () => void): void {
     if (this.isLoading) return done()
     this.log.whenSynced(() => {
@@ -382,7 +389,7 @@ export class Disk implements NodeDisk {
     })
   }
 
-  // Room
+  // Free space
 
   readonly #tick = (): void => {
     const { limits, log } = this
@@ -398,7 +405,7 @@ export class Disk implements NodeDisk {
       )
     this.#freeBytes = folder.freeBytes()
     const snapshotBytes = this.#nextSnapshotBytes
-    // The snapshot that is being written takes the room that was kept for it.
+    // A snapshot in progress consumes the space that was reserved for it.
     const spareBytes = this.#freeBytes + (this.#snapshot?.bytes ?? 0) - snapshotBytes
     if (!this.#hasReserve && spareBytes > limits.marginBytes + limits.reserveBytes) this.#makeReserve()
     this.#setFull(spareBytes < limits.marginBytes || !this.#hasReserve || log.isStuck)
@@ -423,7 +430,7 @@ export class Disk implements NodeDisk {
     return hasMemory
   }
 
-  /** An entry takes about as much on the disk as in memory. */
+  /** An entry is about the same size on disk as in memory. */
   get #nextSnapshotBytes(): number {
     const { arena, entries, tombstones } = this.#node.state.space
     return 1.25 * (arena.usedBytes + entries.outsideBytes + (tombstones?.usedBytes() ?? 0))
@@ -505,7 +512,7 @@ export class Disk implements NodeDisk {
   }
 }
 
-/** Why a node must not start with these files; undefined: it may. */
+/** Returns the reason the node must not start with these files, or undefined if it may. */
 function refusalOf({ hasTombstones, owner: stored }: Manifest, owner: DiskOwner): string | undefined {
   if ((stored.id === '') !== (owner.id === ''))
     return `were written with mesh ${stored.id === '' ? 'no' : 'yes'}: start with the same setting, or move the keys with hypercache export and import`

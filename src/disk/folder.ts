@@ -1,40 +1,41 @@
 /**
- * Folder [Data]: the port through which a node reaches its files. process/disk-folder.ts is the real one; the simulator has one
- * that loses, tears and reorders what was not synced.
+ * File system interface for a node's data directory. process/disk-folder.ts is the real implementation; the simulator's
+ * loses, tears and reorders unsynced writes.
  *
- * A lack of room is an expected failure, and so a value. Every other error of a write or a sync is thrown as a `DiskFailure`, and
- * ends the node. A failed sync is never tried again: the kernel may have dropped the pages, and report success the next time.
+ * Running out of space is expected and reported by return value. Any other write or sync error throws a `DiskFailure`,
+ * which stops the node. A failed sync is never retried: the kernel may have dropped the dirty pages and report success
+ * the next time.
  */
 
 export interface DiskFile {
   readonly size: number
-  /** Fills `into` from its beginning. False: the bytes cannot be read. */
+  /** Reads into the start of `into`. Returns false if the bytes cannot be read. */
   read(into: Buffer, length: number, position: number): boolean
-  /** False: there is no room, and any part of the bytes may have been written. */
+  /** Returns false if the disk is full, in which case the write may be partial. */
   write(bytes: Buffer, length: number, position: number): boolean
   truncate(size: number): void
   /**
-   * `done` follows when all earlier writes would survive a power loss, and never within the call.
-   * `isUrgent`: replies wait for it, and the time to wake another thread counts.
+   * Calls `done`, always asynchronously, once all earlier writes are durable. `isUrgent` means that replies are
+   * waiting, so the latency of waking another thread matters.
    */
   sync(done: () => void, isUrgent?: boolean): void
   close(): void
 }
 
 export interface Folder {
-  /** For messages. */
+  /** Used in log and error messages. */
   readonly path: string
   names(): string[]
-  /** Undefined: there is no such file. */
+  /** Returns undefined if the file does not exist. */
   open(name: string): DiskFile | undefined
-  /** An empty file, which replaces any other of this name. Undefined: there is no room. */
+  /** Creates an empty file, replacing any existing one. Returns undefined if the disk is full. */
   create(name: string): DiskFile | undefined
   remove(name: string): void
   rename(name: string, newName: string): void
-  /** As the sync of a file, for the names in the folder. */
+  /** Makes the directory entries durable. Same contract as `DiskFile.sync`. */
   sync(done: () => void): void
   freeBytes(): number
 }
 
-/** The node cannot start or go on with this disk. The message names the cause and the cure. */
+/** A fatal disk error. The message states the cause and the remedy. */
 export class DiskFailure extends Error {}

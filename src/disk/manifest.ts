@@ -1,31 +1,35 @@
 /**
- * Manifest [Machine]: the small file that says whose disk this is, which other files count, and who else holds data.
+ * The manifest: a small file that records which node owns the directory, which files are current, and which other nodes
+ * hold data.
  *
- *   hypercache FORMAT HASH \n JSON \n spaces up to a whole block
+ *   hypercache FORMAT HASH \n JSON \n spaces up to a block boundary
  *
- * It has two copies, which are overwritten in place one after the other. So one of them is whole after any power loss, either
- * may be damaged, and a full disk can still take a new one.
+ * Two copies are overwritten in place, one after the other. This way one is intact after any power loss, damage to
+ * either is tolerated, and the manifest can be updated on a full disk.
  */
 import { hashBytes } from '../store/xxhash.ts'
 import { DiskFailure, type DiskFile, type Folder } from './folder.ts'
 import type { Roll } from './roll.ts'
 
-/** The version of all files in the folder. Effects and whole entries are part of it. */
+/** Format version of all files in the directory, including the encoding of effects and full entries. */
 const FORMAT = 2
-/** That of 0.1.0, a subset of the current one. Each start saves the manifest before it appends a record, which upgrades the folder. */
+/**
+ * The format of 0.1.0, a subset of the current one. Startup saves the manifest before appending any record, which
+ * upgrades the directory.
+ */
 const FORMAT_MIN = 1
 export const MANIFEST_NAMES = ['manifest.1', 'manifest.2'] as const
-/** Before the names of files that are kept aside. */
+/** File name prefix of quarantined files. */
 export const DAMAGED = 'damaged.'
 const BLOCK_BYTES = 4096
 const BYTES_MAX = 8 * 2 ** 20
 
 export interface DiskOwner {
-  /** Empty: the node runs without a mesh. */
+  /** Empty for a standalone node. */
   readonly id: string
   readonly name: string
   readonly address: string
-  /** What decides in which slots keys lie. */
+  /** The settings that determine how keys map to slots. */
   readonly layout: string
 }
 
@@ -34,22 +38,22 @@ export interface StoredSnapshot {
   readonly recordCount: number
   readonly bytes: number
   readonly savedMs: number
-  /** The records of the log that were made while it was written. It is no state that ever existed without them. */
+  /** The log records written while the snapshot was being taken. The snapshot is inconsistent without them. */
   readonly firstRecord: number
   readonly lastRecord: number
 }
 
 export interface Manifest {
-  /** Rises with each change. */
+  /** Incremented on every change. */
   readonly serial: number
   /** Random; part of every checksum. */
   readonly salt: number
   readonly owner: DiskOwner
   readonly snapshot: StoredSnapshot | null
-  /** Generations, the oldest first. */
+  /** Log generations, oldest first. */
   readonly logs: readonly number[]
   readonly hasTombstones: boolean
-  /** Null: the node has not been a member of a mesh. */
+  /** Null if the node has never been a member of a mesh. */
   readonly roll: Roll | null
 }
 
@@ -64,7 +68,10 @@ export function filesOf({ logs, snapshot }: Manifest): string[] {
   return [...(snapshot === null ? [] : [snapshotName(snapshot.generation)]), ...logs.map(logName)]
 }
 
-/** May a node with these files damaged start empty? Others have its keys, or it was never a member and has confirmed nothing. */
+/**
+ * Whether a node may start empty if these files are damaged: other nodes have its keys, or it never joined and so
+ * acknowledged nothing.
+ */
 export function mayRefill({ owner, roll }: Manifest): boolean {
   return roll === null ? owner.id !== '' : Math.min(roll.replicationFactor, roll.holders.length) > 1
 }
@@ -95,16 +102,16 @@ function readCopy(folder: Folder, name: string): Manifest | undefined {
 }
 
 export class ManifestCopies {
-  /** The latest content, which may not be on the disk yet. Undefined: no copy is whole. */
+  /** The latest content, which may not be on disk yet. Undefined if neither copy is intact. */
   current: Manifest | undefined
   /** The copies that are missing or damaged. */
   readonly unreadable: readonly string[]
   readonly #folder: Folder
-  /** The worse copy first, so that the better one stays until another is whole. */
+  /** The older or damaged copy comes first, so the better one is not overwritten until the other is intact. */
   readonly #names: readonly string[]
   #isSaving = false
   #waiting: (() => void)[] = []
-  /** A write has found no room, and waits for `retry`. */
+  /** A write that failed for lack of space, to be resumed by `retry`. */
   #stuck: (() => void) | undefined
 
   constructor(folder: Folder) {
@@ -120,7 +127,10 @@ export class ManifestCopies {
     return this.#stuck !== undefined
   }
 
-  /** `done` follows when both copies have this change. Files that it names must be synced, and so must their names. */
+  /**
+   * Calls `done` once both copies have the change. The files it references, and their directory entries, must already
+   * be synced.
+   */
   save(change: Partial<Manifest>, done: () => void): void {
     this.current = { ...this.current!, ...change, serial: (this.current?.serial ?? 0) + 1 }
     this.#waiting.push(done)

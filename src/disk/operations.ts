@@ -1,18 +1,19 @@
 /**
- * Operations [Table + rule]: what the body of a record holds, and how it is applied at a start.
+ * The operations in a record body, and their replay at startup.
  *
- *   an effect, as links carry it (store/effects/effect-log.ts); its first byte is below 64
+ *   an effect, in the replication format (store/effects/effect-log.ts); its first byte is below 64
  *   FORGET     u8 database | u32 length | key
  *   DROP_SLOT  u16 slot
  *   FLUSH      u8 database + 1 | f64 version
  *   RESET
  *   SECTION    u8 number | u32 length | bytes (sections.ts)
  *
- * A snapshot is written while commands run, so each key in it is from another moment after the beginning of its log. The log holds
- * only what was applied, in that order, so it is replayed as it happened, and not by the conflict rule:
- *   - An effect that sets the whole key replaces whatever is there, also a newer value. The log goes on to make that value again.
- *   - An effect that builds on a version is applied if that version is there. If not, the snapshot has its result, or the log goes
- *     on to remove the key.
+ * Snapshots are fuzzy: commands keep running, so each key is captured at a different point after the start of the
+ * snapshot's log. The log contains only what was applied, in order, so it is replayed verbatim rather than through the
+ * conflict rule:
+ * - An effect that sets the whole key replaces the current value, even a newer one. Later records recreate that value.
+ * - An incremental effect is applied if its base version is present. Otherwise the snapshot already has its result, or
+ *   a later record removes the key.
  */
 import type { Replay } from '../commands/replay.ts'
 import { ByteReader, type ByteWriter } from '../store/byte-writer.ts'
@@ -39,15 +40,15 @@ const SECTION_NUMBERS = {
   expiries: 9,
 } as const
 
-/** A part of the state of a node beside its keys. Its bytes state values, not changes: reading them twice does no harm. */
+/** Persistent node state other than keys. Sections store values rather than deltas, so replay is idempotent. */
 export interface Section {
   readonly name: keyof typeof SECTION_NUMBERS
-  /** Since the last `write`. Asked in the middle of commands, so it must change nothing. */
+  /** Whether the state changed since the last `write`. Read in the middle of commands, so it must have no side effects. */
   readonly hasChanged: boolean
   write(out: ByteWriter, isWhole: boolean): void
-  /** Bytes that make no sense leave `input` broken. */
+  /** Marks `input` as broken if it is malformed. */
   read(input: ByteReader): void
-  /** All records are read. */
+  /** Called after all records have been read. */
   onLoaded(): void
 }
 
@@ -65,7 +66,7 @@ export interface OperationParts {
   readonly sections: readonly Section[]
 }
 
-/** False: the bytes are no operations. */
+/** Returns false if the input is malformed. */
 export function applyOperations(parts: OperationParts, input: ByteReader, nowMs: number): boolean {
   parts.space.nowMs = nowMs
   let isSound = true

@@ -1,10 +1,11 @@
 /**
- * Records [Rule]: the frames in which snapshots and logs lie on the disk (docs/inside/disk.md).
+ * On-disk record framing for snapshots and logs (docs/inside/disk.md).
  *
  *   u32 MAGIC | u32 length | f64 number | f64 synced | u32 hash of the body | u32 hash of these 28 bytes | body
  *
- * `synced`: the last record that was synced when this one was written. It tells damage from a torn end. The hash of the header is
- * seeded with the salt of the file and the position, so neither a record of another file nor one inside a client's value fits.
+ * `synced` is the last record that had been synced when this one was written. It distinguishes corruption from a torn
+ * tail. The header hash is seeded with the file's salt and the offset, so a record from another file, or one embedded
+ * in a client's value, never validates.
  */
 import { withView } from '../../resp/index.ts'
 import type { ByteWriter } from '../store/byte-writer.ts'
@@ -24,7 +25,7 @@ function headerHash(bytes: Buffer, at: number, salt: number, position: number): 
   return hashBytes(bytes.subarray(at, at + HEADER_BYTES - 4), (salt ^ position) >>> 0)
 }
 
-/** Empties the writer, and leaves room for the header. */
+/** Clears the writer and reserves space for the header. */
 export function beginRecord(out: ByteWriter): void {
   out.clear()
   out.length = HEADER_BYTES
@@ -34,7 +35,7 @@ export function beginRecord(out: ByteWriter): void {
 export class RecordWriter {
   readonly file: DiskFile
   readonly name: string
-  /** Where the records end. */
+  /** Offset of the end of the last record. */
   size: number
   #zerosUntil = 0
   readonly #salt: number
@@ -46,7 +47,10 @@ export class RecordWriter {
     this.#salt = saltOf(diskSalt, name)
   }
 
-  /** `record`: from `beginRecord`. False: there is no room, and the next record takes the same place. */
+  /**
+   * Appends a record started with `beginRecord`. Returns false if the disk is full; the next append then reuses the
+   * offset.
+   */
   append({ bytes, length, view }: ByteWriter, number: number, synced: number): boolean {
     MAGIC.copy(bytes)
     view.setUint32(4, length - HEADER_BYTES, true)
@@ -60,8 +64,9 @@ export class RecordWriter {
   }
 
   /**
-   * A sync of a file that has grown stores its new size too, which takes half as long again. So short records are written over zeros,
-   * as in PostgreSQL. For long ones that would only double the bytes. Zeros that find no room are not missed.
+   * Syncing a file that has grown also persists its size, which takes about 50% longer. So short records overwrite
+   * preallocated zeros, as in PostgreSQL. For long records that would only double the bytes written. Failure to
+   * preallocate is harmless.
    */
   fillAhead(recordBytes: number, zeroBytes: number): void {
     if (this.size < this.#zerosUntil || 16 * recordBytes > zeroBytes) return
@@ -71,7 +76,7 @@ export class RecordWriter {
   }
 }
 
-/** Reads the records of one file in order. The body of the last one is bytes[start, end). */
+/** Reads the records of one file in order. The body of the current record is bytes[start, end). */
 export class RecordReader {
   /** Where the next record begins. */
   position = 0
@@ -97,7 +102,7 @@ export class RecordReader {
     return this.position >= this.size
   }
 
-  /** Is the rest of the file what `fillAhead` has written? */
+  /** Whether the rest of the file is zeros written by `preallocate`. */
   get isAtZeros(): boolean {
     const count = this.size - this.position
     if (count > CHUNK_BYTES || !this.#readAhead(count)) return false
@@ -105,7 +110,7 @@ export class RecordReader {
     return this.bytes.subarray(at, at + count).equals(Buffer.alloc(count))
   }
 
-  /** False: no whole record begins at `position`, which stays as it is. */
+  /** Returns false, leaving `position` unchanged, if no intact record starts there. */
   next(): boolean {
     if (!this.#readHeader()) return false
     const length = this.bytes.readUInt32LE(this.position - this.#from + 4)
@@ -118,7 +123,7 @@ export class RecordReader {
     return true
   }
 
-  /** Looks through the rest of the file for sound headers. Returns the highest `synced` among them, or 0. */
+  /** Scans the rest of the file for valid headers. Returns the highest `synced` among them, or 0. */
   findSynced(): number {
     let highest = 0
     while (this.position + HEADER_BYTES <= this.size) {
@@ -143,7 +148,7 @@ export class RecordReader {
     return true
   }
 
-  /** Brings so many bytes from `position` on into `bytes`. False: the file is shorter, or cannot be read. */
+  /** Buffers `count` bytes starting at `position`. Returns false if the file is too short or unreadable. */
   #readAhead(count: number): boolean {
     const { position, size } = this
     if (position >= this.#from && position + count <= this.#to) return true

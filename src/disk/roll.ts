@@ -1,6 +1,6 @@
 /**
- * Roll [Data]: what a node remembers of its mesh across a restart. It lies in the manifest, and nodes show it to each other in the
- * roll call (mesh/roll-call.ts).
+ * The roster: the mesh membership that a node persists across restarts. It is stored in the manifest (as `roll`) and
+ * exchanged between nodes during cold-start recovery (mesh/roll-call.ts).
  */
 import {
   type Address,
@@ -13,22 +13,22 @@ import {
   isU32,
 } from '../../gossip/index.ts'
 
-/** A node whose disk may hold confirmed writes that too few others have. */
+/** A node whose disk may hold committed writes that too few other nodes have. */
 export interface Holder {
   readonly id: string
   readonly name: string
   readonly address: Address
-  /** Its last life as a member, and its place in the order of age. */
+  /** Its last generation as a member, and its position in join order. */
   readonly birth: number
   readonly upNumber: number
 }
 
-/** A removal record of gossip. */
+/** A gossip removal record. */
 export interface EndedLife {
   readonly id: string
   readonly birth: number
   readonly removedWallMs: number
-  /** Empty: an operator has said that the node will not return. */
+  /** Empty if an operator has declared that the node will not return. */
   readonly address: Address | ''
   readonly hasLeft: boolean
 }
@@ -36,19 +36,19 @@ export interface EndedLife {
 export interface Roll {
   readonly meshId: number
   readonly isWritten: boolean
-  /** The life of this node in which it was a member last. */
+  /** The last generation in which this node was a member. */
   readonly birth: number
   readonly replicationFactor: number
-  /** The node has lost its files to damage, and has not fetched its slots again yet. */
+  /** The node's files were damaged, and it has not refetched its slots yet. */
   readonly isDamaged: boolean
-  /** With this node itself. */
+  /** Includes this node. */
   readonly holders: readonly Holder[]
   readonly ended: readonly EndedLife[]
   readonly settings: readonly { readonly name: string; readonly value: string; readonly version: number }[]
 }
 
 export const HOLDERS_MAX = 4096
-/** The latest ones. */
+/** Only the most recent removal records are kept. */
 export const ENDED_MAX = 256
 
 const isText: FieldCheck = (value) => typeof value === 'string' && value.length <= 512
@@ -81,7 +81,7 @@ const isRoll = has({
   settings: isListOf(has({ name: isText, value: isText, version: isCount }), 32),
 })
 
-/** Undefined: the text is no roll. */
+/** Returns undefined if the text is not a valid roster. */
 export function readRoll(text: string): Roll | undefined {
   try {
     const value: unknown = JSON.parse(text)

@@ -1,32 +1,34 @@
 /**
- * Scan [Rule]: reads the files that a manifest names, record by record, and says whether they are sound.
+ * Reads and verifies the files listed in a manifest, record by record.
  *
- * A power loss leaves any mixture of old and new bytes behind the last sync. So the first record that is not whole ends the log, and
- * nothing behind it was confirmed: a torn end. But if a later record says that this one had been synced, the disk has lost what it
- * had promised to keep: damage. So is every flaw of a snapshot, which the manifest names only after its sync.
+ * A power loss can leave any mix of old and new bytes after the last sync. So the first invalid record ends the log,
+ * and nothing after it was durable: this is a torn tail. But if a later record shows that the invalid one had been
+ * synced, the disk has lost durable data: this is damage. Any error in a snapshot is damage too, because the manifest
+ * lists a snapshot only after it is synced.
  *
- * A log that was cut at the edge of a record looks sound. That does no harm in a mesh, where no disk counts as a complete copy.
+ * A log truncated at a record boundary looks valid. That is harmless in a mesh, where no disk is assumed to be a
+ * complete copy.
  */
 import type { Folder } from './folder.ts'
 import { logName, type Manifest, snapshotName } from './manifest.ts'
 import { RecordReader } from './records.ts'
 
-/** The log ends here: the rest of this file and all later logs are void. */
+/** Where the valid log ends. The rest of this file and all later logs are discarded. */
 export interface Cut {
   readonly name: string
   readonly position: number
-  /** False: the rest is only zeros. */
+  /** False if only zeros follow. */
   readonly isTorn: boolean
 }
 
 export interface Findings {
   readonly lastRecord: number
-  /** Without damage: a torn end. With damage: the state before it is whole. */
+  /** Without `damage`, this marks a torn tail. With `damage`, the state up to this point is consistent. */
   readonly cut?: Cut | undefined
   readonly damage?: string | undefined
 }
 
-/** Yields each record that belongs to the state, while the reader holds it. */
+/** Yields the reader, positioned at each record to replay. */
 export type Scan = Generator<RecordReader, Findings>
 
 export function* scan(folder: Folder, manifest: Manifest): Scan {
@@ -58,7 +60,7 @@ function* scanLogs(folder: Folder, { logs, salt, snapshot }: Manifest): Scan {
     try {
       while (cut === undefined && !reader.isAtEnd) {
         const { position } = reader
-        // A snapshot that was tried again begins in the middle of a log.
+        // A retried snapshot starts in the middle of a log.
         const isNext = reader.next() && reader.number <= Math.max(lastRecord + 1, firstRecord)
         if (isNext) {
           if ((lastRecord = reader.number) >= firstRecord) yield reader
@@ -81,7 +83,7 @@ function* scanLogs(folder: Folder, { logs, salt, snapshot }: Manifest): Scan {
   return { lastRecord, cut, damage: synced > lastRecord ? where : undefined }
 }
 
-/** Makes the log end at the cut. `done` follows when that is synced, so that no void record can come back behind new ones. */
+/** Truncates the log and calls `done` once that is synced, so discarded records cannot reappear after new ones. */
 export function cutLog(folder: Folder, { logs }: Manifest, { name, position }: Cut, done: () => void): void {
   const names = logs.map(logName)
   const files = names.slice(names.indexOf(name)).map((each) => folder.open(each)!)

@@ -1,5 +1,5 @@
 /**
- * Sections [Table]: the state beside its keys that every node keeps on its disk. mesh/disk-sections.ts has that of a member.
+ * The state other than keys that every node persists. mesh/disk-sections.ts adds the sections specific to mesh members.
  */
 import { decodeEntries, encodeEntries } from '../replication/catalog-sync.ts'
 import { Catalog, type CatalogEntry } from '../scripting/catalog.ts'
@@ -9,7 +9,7 @@ import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { Section } from './operations.ts'
 
-/** The physical database of each logical one: a byte each. Then f64: the last version. */
+/** The logical-to-physical database map, one byte per database, followed by the last version as f64. */
 export function databasesSection({ databaseMap, hlc }: Keyspace): Section {
   const written = Buffer.from(databaseMap)
   return {
@@ -77,7 +77,7 @@ export function expiriesSection(space: Keyspace, bytesMax: () => number): Sectio
 }
 
 /**
- * What stands for tombstones that are gone. Without it, an old disk would bring deleted keys back.
+ * The watermarks that replace purged tombstones. Without them, an old disk would resurrect deleted keys.
  *
  *   f64 purged up to | u8 count | { f64 flush mark }* | { u16 slot | f64 version | u32 term of its purge mark }*
  */
@@ -120,20 +120,22 @@ export function removalsSection(space: Keyspace, all: NonNullable<Keyspace['tomb
   }
 }
 
-/** For a catalog whose entries have another form on the disk. */
+/** For catalogs whose entries are represented differently on disk. */
 export interface CatalogCodec {
   encode(entry: CatalogEntry): CatalogEntry
-  /** Sees every stored entry, also one that a later entry replaces. */
+  /** Called for every stored entry, including superseded ones. */
   onRead(entry: CatalogEntry): void
-  /** Undefined: the entry cannot be restored. */
+  /** Returns undefined if the entry cannot be restored. */
   decode(entry: CatalogEntry): CatalogEntry | undefined
 }
 
 const AS_IS: CatalogCodec = { encode: (entry) => entry, onRead() {}, decode: (entry) => entry }
 
 /**
- * A catalog: u8 1 = forget all before | f64 version of its last flush | entries (catalog-sync.ts). What is stored is merged with
- * what the node has read from its configuration, as if a peer had sent it.
+ * Persists a catalog. The stored entries are merged with those from the node's configuration, as if a peer had sent
+ * them.
+ *
+ *   u8 1 = discard earlier entries | f64 version of the last flush | entries (catalog-sync.ts)
  */
 export function catalogSection(
   name: Section['name'],
@@ -174,7 +176,7 @@ export function catalogSection(
     onLoaded() {
       const hasOwn = catalog.changedSince(0).length > 0
       const { bytesMax } = catalog
-      // A limit that is lower at this start must not lose what was confirmed.
+      // Restarting with a lower limit must not lose acknowledged entries.
       catalog.bytesMax = Number.POSITIVE_INFINITY
       catalog.mergeFlush(stored.flushVersion)
       for (const entry of stored.changedSince(0).flatMap((one) => codec.decode(one) ?? []))

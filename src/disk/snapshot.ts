@@ -1,11 +1,11 @@
 /**
- * Snapshot [Machine]: writes all keys to a file in small steps, while commands run, so that the log before it can go.
+ * Writes all keys to a file incrementally while commands keep running, so that the older log can be deleted.
  *
- *   a new log is in the manifest -> records go there -> walk over all slots -> snapshot and log are synced
- *                                -> the manifest names the snapshot -> the older files are removed
+ *   add a new log to the manifest -> switch to it -> scan all slots -> sync snapshot and log
+ *                                 -> add the snapshot to the manifest -> delete the older files
  *
- * There is no fork, and nothing is copied on a write: the log since the beginning of the walk mends what the walk has seen too
- * early or too late (operations.ts). After a power loss at any step, the manifest names files that make a whole state.
+ * There is no fork and no copy-on-write. The snapshot is fuzzy, and replaying the log from the start of the scan makes
+ * it consistent (operations.ts). After a power loss at any step, the files in the manifest form a consistent state.
  */
 import { writeLiving, writeRemovalOf } from '../replication/writes/entry-transfer.ts'
 import { empty } from '../scheduling/reused-lists.ts'
@@ -28,7 +28,7 @@ export interface SnapshotParts extends Pick<LogParts, 'space' | 'pause' | 'secti
 export interface SnapshotLimits {
   /** One step takes about half a millisecond. A key is never split. */
   stepBytes: number
-  /** The walk waits for a sync after so many bytes, so that a sync of the log never waits behind many more. */
+  /** The scan waits for a sync after this many bytes, which bounds how much data a log sync can queue behind. */
   syncBytes: number
 }
 
@@ -36,10 +36,10 @@ const KEYS_AT_ONCE = 16
 
 export class Snapshot {
   keyCount = 0
-  /** `counters.bytes` of the log when the walk began. */
+  /** The log's `counters.bytes` when the scan started. */
   logBytesBefore = 0
   readonly #parts: SnapshotParts
-  /** False: there was no room. */
+  /** Called with false if the disk was full. */
   readonly #done: (isSaved: boolean) => void
   readonly #record = new ByteWriter()
   readonly #refs: number[] = []
@@ -51,7 +51,7 @@ export class Snapshot {
   #slot = 0
   #cursor = 0
   #isAtTombstones = false
-  /** False: the disk has refused a record. */
+  /** False once an append has failed for lack of space. */
   #hasRoom = true
 
   constructor(parts: SnapshotParts, done: (isSaved: boolean) => void) {
@@ -64,7 +64,7 @@ export class Snapshot {
     return this.#writer?.size ?? 0
   }
 
-  /** Never inside a command or a long script. */
+  /** Defers `run` until no command or long script is executing. */
   #later(run: () => void): void {
     this.#parts.soon(() => this.#parts.pause.run('data', run))
   }
@@ -72,7 +72,7 @@ export class Snapshot {
   #addLog(): void {
     const { folder, log, manifest } = this.#parts
     const { logs, salt } = manifest.current!
-    // The log of an earlier attempt is used again.
+    // Reuse the log of an earlier attempt.
     this.#generation = logs.length > 1 ? logs.at(-1)! : logs[0]! + 1
     const name = logName(this.#generation)
     if (logs.length === 1) folder.create(name)?.close()
@@ -130,7 +130,7 @@ export class Snapshot {
     if (!this.#isAtTombstones) {
       this.#cursor = index.walk(this.#slot, this.#cursor, KEYS_AT_ONCE, refs)
       for (let at = 0; at < refs.length; at++) {
-        // Large keys get a record each, so that no more than one of them is in memory twice.
+        // Large keys get a record each, so at most one is duplicated in memory at a time.
         if (out.length > limits.syncBytes) this.#endRecord()
         writeLiving(space, refs[at]!, out)
       }
@@ -152,7 +152,7 @@ export class Snapshot {
     this.#done(false)
   }
 
-  /** The snapshot may show any change up to `lastRecord`, so it counts only when these records are synced. */
+  /** The snapshot may reflect any change up to `lastRecord`, so it is committed only after those records are synced. */
   #finish(lastRecord: number): void {
     const { folder, log, manifest, wallMs } = this.#parts
     const { file, size: bytes } = this.#writer!

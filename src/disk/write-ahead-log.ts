@@ -1,15 +1,16 @@
 /**
- * Write-ahead log [Machine]: collects every change of this node in order, writes the changes of a round as one record, and tells
- * when they are on the disk. A record ends only between two requests, so a transaction or script is in it whole or not at all.
+ * The write-ahead log. Collects this node's changes in order, writes one record per event loop iteration, and reports
+ * when they are durable. Records end only between requests, so a transaction or script is logged atomically.
  *
  *   change -> open record -> closed -> written -> synced
  *
- * One sync runs at a time, and covers all records before it. Whoever has to wait takes a ticket: the number of
- * the record that holds all changes so far. There are two things to wait for:
+ * One sync runs at a time and covers all earlier records. Callers wait on an LSN: the number of the record that
+ * contains the latest change. There are two durability levels:
  *
- *   synced      for what other nodes build on: they drop a copy, purge a tombstone, or rely on a promise
- *   confirmed   for replies to writes. With `appendfsync always` that is the same. With `everysec` a written record counts, but
- *               only while no unsynced one is older than a second: otherwise a slow disk would put more than a second at risk
+ * - synced: required before other nodes depend on a change, to drop a copy, purge a tombstone or rely on a promise.
+ * - committed: required to reply to a write. With `appendfsync always` this equals synced. With `everysec` a written
+ *   record suffices, but only while no unsynced record is older than a second; otherwise a slow disk would put more
+ *   than a second of writes at risk.
  */
 import { assertionFailed } from '../assertion.ts'
 import { writeKeyState } from '../replication/writes/entry-transfer.ts'
@@ -29,46 +30,49 @@ export interface LogParts extends Pick<Clock, 'after' | 'monotonicMs'> {
   readonly pause: Pause
   readonly sections: readonly Section[]
   readonly limits: { readonly zeroBytes: number }
-  /** Calls `run` when this round of the event loop has ended. */
+  /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void
-  /** A write has found no room. True: there may be some now. */
+  /** Called when a write fails for lack of space. Returns true if a retry may succeed. */
   makeRoom(): boolean
 }
 
-/** With `everysec`. */
+/** Applies to `appendfsync everysec`. */
 const SYNC_EVERY_MS = 400
 const AT_RISK_MS = 1000
 const NEVER = Number.POSITIVE_INFINITY
 
 export class WriteAheadLog implements Journal, EffectRoute {
   syncsAlways = true
-  /** While other nodes get the effects of this one: where they go. The log copies them from there. */
+  /** The destination of effects while this node replicates to others. The log copies them from there. */
   route: EffectRoute | null = null
-  /** A snapshot is walking over the keys. */
+  /** True while a snapshot is scanning the keys. */
   isWalking = false
-  /** Numbers of records. */
+  /** LSN watermarks. */
   confirmed = 0
   synced = 0
   syncing = 0
-  /** Called after each sync, also during a long script. */
+  /** Called after each sync, even during a long script. */
   onSynced: () => void = () => {}
-  /** Called when there is something to flush. A mesh flushes when it sends the effects, so that all owners sync side by side. */
+  /**
+   * Called when there is something to flush. A mesh flushes when it sends the effects, so that all owners sync in
+   * parallel.
+   */
   onWake = (): void => this.#parts.soon(this.#onRoundEnd)
   readonly counters = { bytes: 0, syncs: 0, syncSeconds: 0, delays: 0 }
   readonly #parts: LogParts
   #writer: RecordWriter | undefined
-  /** The former log, until its last records are synced. */
+  /** The previous log, kept open until its last records are synced. */
   #retired: RecordWriter | undefined
   #open = new ByteWriter()
-  /** A closed record for which there was no room; empty: there is none. */
+  /** A closed record that could not be written for lack of space. Empty if there is none. */
   #unwritten = new ByteWriter()
   #isDirty = false
   #isFlushDue = false
   #closed = 0
-  /** The last record with changes, and the last one of which the disk says that it was synced. */
+  /** The last record with changes, and the highest `synced` value written in a record header. */
   #lastChange = 0
   #vouched = 0
-  /** As `synced`, but without regard to `#holds`. */
+  /** Like `synced`, but ignoring `#holds`. */
   #onDisk = 0
   #wanted = 0
   #syncStartedMs = NEVER
@@ -77,14 +81,14 @@ export class WriteAheadLog implements Journal, EffectRoute {
   #oldestMs = NEVER
   #nextOldestMs = NEVER
   #isDelaying = false
-  /** Tickets that wait for something else too, the lowest first. */
+  /** LSNs blocked by `hold`, in ascending order. */
   readonly #holds: number[] = []
   readonly #untilConfirmed = new Waiting()
   readonly #untilSynced = new Waiting()
-  /** The batch that holds effects which are not copied yet, from this byte on. */
+  /** The replication batch with effects not yet copied to the log, and the offset at which they start. */
   #batch: ByteWriter | null = null
   #batchFrom = 0
-  /** The keys of `onTaken` in the open record: the number of the database as one character, then the name. */
+  /** Keys passed to `onTaken` during the open record, each prefixed with its database number as one character. */
   readonly #takenKeys = new Set<string>()
 
   constructor(parts: LogParts) {
@@ -99,12 +103,12 @@ export class WriteAheadLog implements Journal, EffectRoute {
     this.confirmed = this.synced = this.syncing = lastRecord
   }
 
-  /** The node has ended. Nothing more is written, and so nothing more is confirmed. */
+  /** Called when the node stops. Nothing is written or committed afterward. */
   end(): void {
     this.#writer = undefined
   }
 
-  /** Changes that are only in memory. */
+  /** Size of the changes buffered in memory. */
   get backlogBytes(): number {
     return this.#open.length - HEADER_BYTES + this.#unwritten.length
   }
@@ -113,12 +117,12 @@ export class WriteAheadLog implements Journal, EffectRoute {
     return this.#unwritten.length > 0
   }
 
-  /** Nothing has changed since the record that found no room. */
+  /** Whether a record is waiting for disk space and nothing has changed since. */
   get isIdleWhileStuck(): boolean {
     return this.isStuck && !this.#isDirty
   }
 
-  /** For how long the disk has not taken or synced a record that it was given. */
+  /** How long the current sync or failed write has been outstanding. */
   get stalledMs(): number {
     return Math.max(0, this.#parts.monotonicMs() - Math.min(this.#syncStartedMs, this.#stuckSinceMs))
   }
@@ -140,7 +144,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
     return this.route === null || this.route.haveSameOwners(slot, other)
   }
 
-  /** Call it before a batch leaves. */
+  /** Must be called before a batch is sent. */
   copyEffects(): void {
     if (this.#batch === null) return
     this.#open.raw(this.#batch.bytes, this.#batchFrom, this.#batch.length)
@@ -157,8 +161,9 @@ export class WriteAheadLog implements Journal, EffectRoute {
   }
 
   /**
-   * The walk may have seen the new key before this change, and the old one after it. Then the value would be in neither. So the record
-   * ends with the value: once for each key, however often a transaction renames it.
+   * Called when a value moves to another key. A snapshot may scan the new key before the move and the old key after it,
+   * and so miss the value. The value is therefore appended to the record, once per key however often a transaction
+   * renames it.
    */
   onTaken(ref: number): void {
     if (!this.isWalking) return
@@ -210,14 +215,14 @@ export class WriteAheadLog implements Journal, EffectRoute {
     return this.#open
   }
 
-  // Tickets
+  // LSNs
 
-  /** Covers the keys, and all that was reported by `onChanged`. */
+  /** The LSN that covers all key changes and everything reported through `onChanged`. */
   get ticket(): number {
     return this.#isDirty ? this.#closed + 1 : this.#lastChange
   }
 
-  /** Covers all sections too, and the sync begins as soon as it can. */
+  /** Starts a sync as soon as possible. The returned LSN also covers all section changes. */
   requestSync(): number {
     this.#lookAtSections()
     const { ticket } = this
@@ -227,7 +232,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
     return ticket
   }
 
-  /** `run` follows in the order of the calls, perhaps within this one. */
+  /** Callbacks run in registration order, possibly synchronously. */
   whenConfirmed(run: () => void): void {
     const { ticket } = this
     if (ticket <= this.confirmed && this.#untilConfirmed.isEmpty) run()
@@ -240,7 +245,10 @@ export class WriteAheadLog implements Journal, EffectRoute {
     else this.#untilSynced.add(ticket, run)
   }
 
-  /** No later change counts as confirmed or synced until the returned function is called. Holds end in their order. */
+  /**
+   * Keeps later changes from counting as committed or synced until the returned function is called. Holds are released
+   * in FIFO order.
+   */
   hold(): () => void {
     this.onChanged()
     this.#holds.push(this.ticket)
@@ -250,18 +258,18 @@ export class WriteAheadLog implements Journal, EffectRoute {
     }
   }
 
-  // The way to the disk
+  // Writing and syncing
 
   /** Called a few times a second. */
   onTick(): void {
     this.#lookAtSections()
     if (this.isStuck) this.#wake()
-    // Without a later record, damage in the last one would look like a torn end.
+    // Without a later record, damage in the last one would look like a torn tail.
     const isIdle = !this.#isDirty && !this.isStuck && !this.#parts.pause.isOn
     if (isIdle && this.#vouched < this.#lastChange && this.#onDisk >= this.#lastChange) this.#close()
   }
 
-  /** Ends the record. Returns the number of the next one, or 0 if there is no room. `writer`: the log for the next records. */
+  /** Closes the open record and switches to `writer`, if given. Returns the next record's LSN, or 0 if the disk is full. */
   rotate(writer: RecordWriter | undefined): number {
     if (writer && this.#retired)
       assertionFailed('A log file must be synced before the file after its successor is started.')
@@ -273,14 +281,14 @@ export class WriteAheadLog implements Journal, EffectRoute {
     return this.requestSync()
   }
 
-  /** Called at the end of a round of the event loop. */
+  /** Called at the end of an event loop iteration. */
   flush(): void {
     const { pause } = this.#parts
     if (!this.#isFlushDue || this.#writer === undefined || pause.isOn) return
     this.#isFlushDue = false
     const isSyncRunning = this.#syncStartedMs !== NEVER
     if (this.isStuck) this.#write()
-    // While a sync runs, nothing could be confirmed earlier by writing now.
+    // While a sync is running, writing now would not commit anything sooner.
     if (this.#isDirty && !this.isStuck && !(this.syncsAlways && isSyncRunning)) this.#close()
     const written = this.#written
     const isDue = this.syncsAlways ? this.#lastChange > this.#onDisk : this.#wanted > this.#onDisk
@@ -308,7 +316,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
     this.onWake()
   }
 
-  /** Half of a long script is in the open record. */
+  /** Waits for any long script, whose partial changes are in the open record. */
   readonly #onRoundEnd = (): void => this.#parts.pause.run('data', this.#flush)
   readonly #flush = (): void => this.flush()
 
@@ -390,7 +398,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
   }
 }
 
-/** Callbacks with their tickets, which never fall. */
+/** A queue of callbacks in nondecreasing LSN order. */
 class Waiting {
   readonly #tickets: number[] = []
   readonly #callbacks: (() => void)[] = []

@@ -1,6 +1,6 @@
 /**
- * Authenticator [Adapter]: asks a function of the program about credentials that no user has. Whatever that function does, the
- * node gets one outcome in time.
+ * Calls the application's `authenticate` callback for credentials that match no user. The node gets exactly one result
+ * within the deadline, even if the callback throws or hangs.
  */
 
 import { fromLatin1, toLatin1 } from '../config/words.ts'
@@ -10,7 +10,7 @@ import type { AuthenticatorPort } from '../session/node-state.ts'
 import type { Authenticator } from './options.ts'
 
 const DEADLINE_MS = 5000
-/** Anybody who can connect can ask. Beyond this number of open questions a login fails at once. */
+/** Any client can trigger the callback, so logins fail immediately once this many calls are pending. */
 export const QUESTIONS_MAX = 1024
 
 export function authenticatorOf(

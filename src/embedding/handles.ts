@@ -1,4 +1,6 @@
-/** Handles [Adapter]: what a program can do with the nodes and meshes that it has started in its own process. */
+/**
+ * Public interfaces of the nodes and meshes that an application runs in-process.
+ */
 import type { MembershipMessage } from '../mesh/membership-message.ts'
 import type { NodeOptions } from './options.ts'
 
@@ -10,7 +12,10 @@ export interface EmbeddedNode extends AsyncDisposable {
   readonly port: number
   /** `redis://host:port`, with the password if `requirepass` is set. */
   readonly url: string
-  /** With the option `tlsPort`, where 0 takes a free port; else 0 and empty. With `port: 0` too, `url` and `httpUrl` are these. */
+  /**
+   * Set if the `tlsPort` option is given (0 picks a free port); otherwise 0 and empty. If `port` is 0 too, `url` and
+   * `httpUrl` are the TLS URLs.
+   */
   readonly tlsPort: number
   readonly tlsUrl: string
   readonly httpsUrl: string
@@ -18,15 +23,15 @@ export interface EmbeddedNode extends AsyncDisposable {
   readonly httpUrl: string
   /** `host:port` for the `seeds` of other nodes; empty with `mesh: false`. */
   readonly busAddress: string
-  /** Resolves when the node has ended, also by the command SHUTDOWN. */
+  /** Resolves when the node has stopped for any reason, including SHUTDOWN. */
   readonly closed: Promise<void>
-  /** Set when `closed` resolves, if the node has stopped because of a defect of its own. It is also a warning of the process. */
+  /** Set when `closed` resolves if the node stopped because of an internal error. Also emitted as a process warning. */
   readonly error: Error | undefined
-  /** Calls `listener` with each change of the members that this node sees from now on. Returns the function that ends this. */
+  /** Calls `listener` for each membership change that this node sees from now on. Returns an unsubscribe function. */
   onMembership(listener: (message: MembershipMessage) => void): () => void
-  /** Ends the node gracefully, like SIGTERM: it hands its keys over and leaves its mesh. */
+  /** Stops the node gracefully, like SIGTERM: it hands off its keys and leaves the mesh. */
   close(): Promise<void>
-  /** Ends the node at once, like a crash: its peers see a failure. */
+  /** Stops the node immediately, like a crash: its peers see a failure. */
   kill(): Promise<void>
 }
 
@@ -38,12 +43,12 @@ type Nodes<Count extends number, Known extends EmbeddedNode[] = []> = Known['len
 export interface EmbeddedMesh<Count extends number = 3> extends AsyncDisposable {
   /** The `meshName` of the nodes. */
   readonly name: string
-  /** In the order of their starts. Nodes that have ended keep their places. */
+  /** In start order. Stopped nodes stay in the list. */
   readonly nodes: Nodes<Count>
-  /** The `url` of each node that has not ended. */
+  /** The `url` of each running node. */
   readonly urls: string[]
-  /** Starts one more node, with the options of the mesh and these. With the name of an ended node as `id` it is a restart. */
+  /** Starts another node, with `options` overriding those of the mesh. Pass a stopped node's name as `id` to restart it. */
   add(options?: NodeOptions): Promise<EmbeddedNode>
-  /** Ends all nodes. They hand their keys over only if the mesh also has other nodes. */
+  /** Stops all nodes. They hand off their keys only if the mesh also has nodes started elsewhere. */
   close(): Promise<void>
 }

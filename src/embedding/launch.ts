@@ -1,6 +1,6 @@
 /**
- * Launch [Adapter]: starts one or several nodes in the process of another program, and waits until they serve all keys. A start
- * that fails leaves nothing open. The environment, the signals and the garbage collector belong to that program.
+ * Starts one or more nodes inside a host application and waits until they serve all keys. A failed start leaks no
+ * resources. The environment, signals and garbage collector are left to the application.
  */
 
 import { readFileSync } from 'node:fs'
@@ -15,9 +15,12 @@ import { aboutOptions, flagsOf, type NodeOptions } from './options.ts'
 
 export interface Launch {
   readonly count: number
-  /** The options of each node. `freePort` gives another free port at each call, five for each node at most. */
+  /** Returns the options of each node. Each `freePort` call returns a different port, up to five per node. */
   plan(freePort: () => number): readonly NodeOptions[]
-  /** True if the name of the mesh or its bus port is new. No such mesh can exist, so the nodes need not listen for one before they found it. */
+  /**
+   * True if the mesh name or bus port was just generated. No such mesh can exist yet, so the nodes bootstrap without
+   * waiting for discovery.
+   */
   readonly isNewMesh?: boolean
   isCancelled?(): boolean
 }
@@ -33,7 +36,7 @@ export async function launch(request: Launch, attemptsLeft = PORT_ATTEMPTS): Pro
   const nodes: RunningNode[] = []
   try {
     for (const [i, plan] of plans.entries()) nodes.push(makeNode(loaded[i]!, plan))
-    // No node dials before all listen: a refused link is tried again only after a pause.
+    // All nodes listen before any dials, because a refused link is retried only after a delay.
     for (const [i, node] of nodes.entries()) await node.listen(plans[i]!.transport)
     for (const [i, node] of nodes.entries()) await node.join(loaded[i]!.notices)
     await untilReady(nodes, request, plans[0]!.startTimeoutMs ?? START_TIMEOUT_MS)
@@ -94,14 +97,14 @@ async function untilReady(nodes: readonly RunningNode[], request: Launch, timeou
       const why = silentSeeds.length > 0 ? `: no response from the seeds ${silentSeeds.join(', ')}` : ''
       throw new Error(`not ready after ${timeoutMs} ms${why}`)
     }
-    // A disk may hold a mesh under any name.
+    // Even with a new name, a node may have loaded an existing mesh from disk.
     const isNew = request.isNewMesh && members.every(({ membership }) => membership.mayFound)
     if (isNew && silentSeeds.length === 0) members[0]!.membership.found()
     await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
   }
 }
 
-/** Ready, and no slot is about to move to another of these nodes. */
+/** Whether the node is ready and no slot is about to move to another of these nodes. */
 function isSettled({ peerStatuses, readiness, replication }: MeshNode, all: readonly MeshNode[]): boolean {
   return (
     readiness.isReady &&

@@ -1,6 +1,6 @@
 /**
- * Options [Rule]: the options of `startNode` and `startMesh`. Each directive is an option in camel case, with a type that
- * follows from its row. So a new directive is an option at once, and has the same checks as its flag.
+ * Options of `startNode` and `startMesh`. Every directive is a camelCase option whose type is derived from its
+ * definition, so a new directive automatically becomes an option, validated like its flag.
  */
 
 import type { Row } from '../config/directives.ts'
@@ -27,8 +27,8 @@ type ValueOf<R extends Row> = R extends { type: 'enum'; values: readonly (infer 
 export type DirectiveOptions = { readonly [R in Row as CamelCase<R['name']>]?: ValueOf<R> | undefined }
 
 /**
- * Decides about a password or HTTP token that no user has. `user` is `default` if the client has named none. Returns the name of
- * the ACL user that the client becomes, or undefined to refuse it. It is asked at each AUTH and at each such HTTP request.
+ * Verifies a password or HTTP token that matches no user. `user` is `default` if the client gave none. Returns the ACL
+ * user to log in as, or undefined to refuse. Called for every such AUTH and HTTP request.
  */
 export type Authenticator = (credentials: {
   readonly user: string
@@ -37,23 +37,26 @@ export type Authenticator = (credentials: {
 }) => string | undefined | PromiseLike<string | undefined>
 
 export interface NodeOptions extends DirectiveOptions {
-  /** Gets each line of the log; JSON unless `logFormat` is `pretty`. Default: the node prints nothing. */
+  /** Receives each log line, as JSON unless `logFormat` is `pretty`. Default: the node prints nothing. */
   readonly log?: ((line: string) => void) | undefined
-  /** Carries the links and the gossip of the node, which then opens no bus port. Default: TCP and UDP. */
+  /** A custom transport for peer links and gossip. The node then opens no bus port. Default: TCP and UDP. */
   readonly transport?: Transport | undefined
-  /** Asked when a login does not match any user. Default: the login fails. */
+  /** Called when a login does not match any user. Default: the login fails. */
   readonly authenticate?: Authenticator | undefined
-  /** The start fails if the node is not ready by then, for example because no seed answers. Default: 30000. */
+  /** Startup fails if the node is not ready within this time, for example because no seed responds. Default: 30000. */
   readonly startTimeoutMs?: number | undefined
 }
 
-/** `port`, `busPort` and `httpPort` are those of the first node, and count up. `id` is what the names begin with. */
+/**
+ * `port`, `busPort` and `httpPort` apply to the first node and are incremented for the others. `id` is the prefix of
+ * the node names.
+ */
 export interface MeshOptions<Count extends number = number> extends Omit<NodeOptions, 'mesh'> {
-  /** How many nodes. Default: 3. */
+  /** Number of nodes. Default: 3. */
   readonly nodes?: Count | undefined
 }
 
-/** The flags of `hypercache start` that mean the same. */
+/** Converts options to the equivalent `hypercache start` flags. */
 export function flagsOf(options: DirectiveOptions): string[] {
   return Object.entries(options)
     .filter(([, value]) => value !== undefined && value !== null)
@@ -65,7 +68,7 @@ function textOf(value: unknown): string {
   return Array.isArray(value) ? value.join(' ') : String(value)
 }
 
-/** Rewords an error about flags for a program that has given options. */
+/** Rewrites an error message to refer to options instead of flags. */
 export function aboutOptions(error: string): string {
   const camelCase = (name: string): string => name.replace(/-(\w)/g, (_, letter) => letter.toUpperCase())
   return error

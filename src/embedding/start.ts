@@ -1,6 +1,6 @@
 /**
- * Start [Adapter]: `startNode` and `startMesh`: the defaults of embedded nodes, and the handles that the program gets. A handle
- * lets go of its node when that has ended, so the memory returns even if the program keeps the handle.
+ * Implements `startNode` and `startMesh`: the defaults for embedded nodes and the handles returned to the application.
+ * A handle drops its reference to a stopped node, so the memory is freed even if the application keeps the handle.
  */
 import { joinAddress } from '../../gossip/index.ts'
 import { fromLatin1 } from '../config/words.ts'
@@ -28,7 +28,7 @@ export async function startMesh(meshOptions: MeshOptions): Promise<EmbeddedMesh<
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX)
     throw new TypeError(`nodes: argument must be a number from 1 to ${NODES_MAX}`)
   const joins = (given.seeds ?? []).length > 0
-  // The name also keeps meshes apart when one gets a port on which a dead node of another has listened.
+  // A unique name also keeps meshes separate when one reuses the port of another's dead node.
   const isNewMesh = given.meshName === undefined && !joins
   const options = {
     ...given,
@@ -48,9 +48,9 @@ function checkIsObject(options: unknown): void {
   if (typeof options !== 'object' || options === null) throw new TypeError('the options must be an object')
 }
 
-/** The options of one node of a mesh. */
+/** Derives the options of one node from those of the mesh. */
 function numbered(options: NodeOptions, index: number): NodeOptions {
-  // Nodes that join another mesh get no default names, which that mesh may have already.
+  // Nodes that join an existing mesh get no default names, since those may already be in use.
   const prefix = options.id || (options.seeds?.length ? '' : 'node')
   const folder = options.appendonly && { dir: `${options.dir ?? '.'}/${prefix || 'node'}-${index + 1}` }
   const own = { ...options, ...folder, id: prefix && `${prefix}-${index + 1}` }
@@ -115,7 +115,7 @@ class NodeHandle implements EmbeddedNode {
     return this.#running?.isRunning === true
   }
 
-  /** The bus addresses of the peers that this node believes alive. */
+  /** The bus addresses of the peers that this node considers alive. */
   get peers(): string[] {
     const all = this.#running?.mesh?.mesh.peerStatuses.all() ?? []
     return [...all].filter(({ isAlive }) => isAlive).map(({ record }) => record.address)

@@ -1,8 +1,9 @@
 /**
- * Compression [Adapter]: compresses the long responses of one HTTP port with node:zlib, which is loaded at the first of them.
+ * Compresses large HTTP responses with node:zlib, which is loaded on first use.
  *
- * No response waits for another. A short body is compressed at once, a long one in the thread pool. If that has its share of work
- * already, the body leaves as it is. So the memory is bounded too, and threads stay free for name lookups.
+ * Responses never queue for compression. Small bodies are compressed synchronously and large ones in the thread pool.
+ * At the concurrency limit, a large body is sent uncompressed. This bounds memory and keeps threads free for DNS
+ * lookups.
  */
 import { Buffer } from 'node:buffer'
 import type { Guard } from '../assertion.ts'
@@ -10,7 +11,7 @@ import type { Config } from '../config/index.ts'
 import { type Coding, codingOf } from './protocol/negotiation.ts'
 import type { HttpAnswer, HttpHead, Respond } from './route.ts'
 
-/** Takes less than a millisecond. */
+/** Compressing this much takes less than a millisecond. */
 export const AT_ONCE_BYTES_MAX = 32_768
 export const IN_THREADS_MAX = 2
 
@@ -20,7 +21,7 @@ interface Compressor {
   inThread(plain: Buffer, options: object, onDone: (error: Error | null, body: Buffer) => void): void
 }
 
-/** The fastest levels that look for repetitions well: a cache must answer soon. */
+/** Uses the fastest levels that still compress well, because a cache needs low latency. */
 function compressorOf(coding: Coding, length: number): Compressor {
   const zlib = process.getBuiltinModule('node:zlib')
   // Each chunk of output is one more trip to the thread pool.
@@ -41,7 +42,7 @@ export class Compression {
     this.#guard = guard
   }
 
-  /** Calls `send` once, at once or later. The body of `answer` is valid only during the call. */
+  /** Calls `send` exactly once, possibly synchronously. The body of `response` is valid only during the call. */
   compress(answer: HttpAnswer, head: HttpHead, send: Respond): void {
     const mode = this.#config.text('http-compression')
     if (mode === 'no' || (answer.hasSeveralReplies && mode !== 'all')) return send(answer)

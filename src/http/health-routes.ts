@@ -1,5 +1,5 @@
 /**
- * Health routes [Table]: the routes for load balancers, probes and Prometheus: liveness, readiness, the primary and metrics.
+ * Routes for load balancers, probes and Prometheus: liveness, readiness, primary status and metrics.
  */
 import { answerOf, type HttpContext, INTERNAL, type Respond, type Route, type Visit } from './route.ts'
 
@@ -21,7 +21,10 @@ function readiness({ isDraining, node: { state } }: HttpContext, _visit: Visit, 
   else respond({ status: 200, json: { status: 'ready' } })
 }
 
-/** The status is 200 at a ready node that is the primary of any slot. So a load balancer still finds nodes when the mesh has spread. */
+/**
+ * Returns 200 if the node is ready and is the primary of any slot, so a load balancer still finds nodes in sharded
+ * mode.
+ */
 function primary(context: HttpContext, visit: Visit, respond: Respond): void {
   const { mesh } = context.node.state
   readiness(context, visit, (answer) => {

@@ -1,8 +1,8 @@
 /**
- * HTTP adapter [Adapter]: listens on the HTTP port, and limits what all connections cost together.
+ * Listens on the HTTP port and enforces the resource limits shared by all connections.
  *
- * Connections that have not shown a token share a limited number of places. When these are taken, an idle one is closed for a new
- * one, so that health checks and clients with a token get in.
+ * Unauthenticated connections have their own limit. When it is reached, an idle one is evicted to admit a new one, so
+ * health checks and clients with a token can still connect.
  */
 import { Buffer } from 'node:buffer'
 import { once } from 'node:events'
@@ -43,7 +43,7 @@ export class HttpAdapter {
   readonly #onRefused: OnRefused
   readonly #servers: Server[] = []
   readonly #connections = new Set<HttpConnection>()
-  /** The connections that have shown a token. */
+  /** Authenticated connections. */
   readonly #clients = new Set<HttpConnection>()
   /** All sockets read into this buffer. */
   readonly #chunk = Buffer.allocUnsafeSlow(READ_BYTES)
@@ -84,7 +84,7 @@ export class HttpAdapter {
     }
   }
 
-  /** Port 0 takes any free port, the same for all hosts. */
+  /** Port 0 picks a free port, the same one for all hosts. */
   async listen(hosts: readonly string[], port: number): Promise<void> {
     this.port = port
     try {
@@ -112,7 +112,7 @@ export class HttpAdapter {
     )
   }
 
-  /** Requests under way get their responses, for `graceMs` at most. */
+  /** Waits up to `graceMs` for in-flight requests to complete. */
   async close(graceMs = CLOSE_GRACE_MS): Promise<void> {
     this.connectionContext.isDraining = true
     for (const server of this.#servers.splice(0)) server.close()
@@ -163,7 +163,7 @@ export class HttpAdapter {
     else connection.destroy()
   }
 
-  /** The connection has shown a token. False: `maxclients` others have done so. */
+  /** Registers a connection that has authenticated. Returns false if `maxclients` is reached. */
   #admit(connection: HttpConnection, outlet: ClientOutlet): boolean {
     if (this.#clients.has(connection)) return true
     const { clientsMax, tcpKeepAliveSeconds } = this.#context.node.serverLimits
@@ -180,7 +180,10 @@ export class HttpAdapter {
     for (const connection of this.#connections) connection.onTick(TICK_MS)
   }
 
-  /** A blocked request has no timeout, so a client that may only read could keep all others out. Nobody is ended in vain. */
+  /**
+   * Frees `bytes` of the body budget by aborting the largest blocked requests. They have no timeout, so even a
+   * read-only client could otherwise starve all others. Aborts nothing if that would not free enough.
+   */
   #endLargestWaits(bytes: number): void {
     const waiting = [...this.#connections].filter((one) => one.waitingBodyBytes > 0)
     if (waiting.reduce((sum, one) => sum + one.waitingBodyBytes, 0) < bytes) return

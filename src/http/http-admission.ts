@@ -1,10 +1,11 @@
 /**
- * HTTP admission [Rule]: decides who has sent an HTTP request. Its token is one of the directives, the password of the default user,
- * or `user:password`. A node without tokens and passwords trusts the programs of its own machine, as its client port does.
+ * Authenticates and authorizes HTTP requests. A token is the value of a token directive, the default user's password,
+ * or `user:password`. A node without tokens or passwords trusts local clients, as its client port does.
  *
- * Many programs fetch a URL for somebody else, and a browser does so for any page that its user opens: `<img src="/flushall">` has
- * no Origin header. Such a request carries the ambient credentials of its sender: the address of this machine, or a client
- * certificate. So pages of other origins are refused, and with ambient credentials alone a GET may only read.
+ * CSRF and SSRF: many applications fetch URLs on behalf of others, and a browser does so for any page its user opens
+ * (`<img src="/flushall">` sends no Origin header). Such a request carries the sender's ambient credentials: a local
+ * address or a client certificate. So cross-origin requests are refused, and a GET with only ambient credentials is
+ * read-only.
  */
 import { hasTokens, TOKENS } from '../config/http-tokens.ts'
 import { SIGNATURE_MS, type UsedSignatures } from '../mesh/used-signatures.ts'
@@ -57,9 +58,9 @@ const FOREIGN_NAME = problem(
   'this host name is not allowed: use localhost or an address, or start the node with --http-token',
 )
 
-/** The built-in users of the tokens. Their access decides what they may do. */
+/** A built-in user for each token directive, restricted by its access level. */
 const OF_TOKENS = TOKENS.map(([directive, access]) => ({ directive, access, user: trustedUser(directive) }))
-/** The command that a user needs for a route which names none. */
+/** The ACL command required for each access level, unless the route specifies one. */
 const COMMANDS: Readonly<Record<Access, string>> = {
   metrics: 'mesh|info',
   read: 'mesh|info',
@@ -100,8 +101,8 @@ export function requesterOf(
 }
 
 /**
- * The requester with the present rules of its user; undefined: its credential has been revoked. A request may be open for a long
- * time, because its body is held back, its command blocks, or it is an event stream.
+ * Returns the requester with its user's current ACL rules, or undefined if its credential has been revoked. A request
+ * can stay open for a long time: its body may be delayed, its command may block, or it may be an event stream.
  */
 export function revalidated(requester: Requester, node: NodeState): Requester | undefined {
   const { credential } = requester
@@ -125,7 +126,10 @@ function tokenRequester({ config }: NodeState, matches: (value: string) => boole
   return undefined
 }
 
-/** The ways to read a token as a name and a password. A user that needs no password is not opened to other machines by its name. */
+/**
+ * The possible readings of a token as user name and password. Passwordless users are excluded, so a name alone gives no
+ * remote access.
+ */
 function credentialsOf(token: string, { remoteAddress: address }: HttpHead, node: NodeState): Credentials[] {
   const colon = token.indexOf(':')
   const found = [{ user: DEFAULT_USER, password: token, address }]
@@ -168,19 +172,19 @@ function signerOf(head: HttpHead, node: NodeState, signatures: UsedSignatures): 
   }
 }
 
-/** For credentials that a browser or another program adds to every request, also to one that somebody else has caused. */
+/** Handles credentials that a browser or other client attaches to every request, including forged ones. */
 function ambientRequester(head: HttpHead, user: User, kind: 'certificate' | 'local'): Outcome {
   const hasHeader = head.headers.has('authorization')
-  // Browsers send no Sec-Fetch-Site to 0.0.0.0 or an address of the LAN. A page cannot add a header without a preflight.
+  // Browsers send no Sec-Fetch-Site to 0.0.0.0 or a LAN address. A page cannot add a header without a preflight.
   if (isBrowser(head) && !hasHeader && !head.headers.has('sec-fetch-site')) return BLIND_BROWSER
   const mayBeFetched = !hasHeader && (head.method === 'GET' || head.method === 'HEAD')
-  // Only a script of the node's own page can add this header. A browser adds Basic by itself, for a URL with a name.
+  // Only a script on the node's own page can send Bearer. A browser sends Basic automatically if the URL contains a
+  // user name.
   const isOwnPage = /^Bearer\b/i.test(head.headers.get('authorization') ?? '')
   const access = (isBrowser(head) && !isOwnPage) || mayBeFetched ? 'read' : 'admin'
   return { access, user, credential: { kind } }
 }
 
-/** True: every request needs a token. */
 function isClosed({ config, users }: NodeState): boolean {
   return hasTokens(config) || !isOpen(users.default)
 }
@@ -213,7 +217,7 @@ export function allows(access: Access, needed: Access): boolean {
   return ACCESS_LEVELS.indexOf(access) >= ACCESS_LEVELS.indexOf(needed)
 }
 
-/** The cure for a lack of this access. */
+/** Describes how to obtain this access level, for error messages. */
 export function whatGives(access: Access, { credential }: Requester): string {
   return credential.kind === 'local' || credential.kind === 'certificate'
     ? 'the header Authorization: Bearer, or a POST that does not come from a browser: any other request may only read'
@@ -240,7 +244,7 @@ function isSameToken(given: string, token: string): boolean {
   return difference === 0
 }
 
-/** Sec-Fetch-Site decides if it is there, because a reverse proxy may have changed the Host header. */
+/** Sec-Fetch-Site takes precedence, because a reverse proxy may have changed the Host header. */
 function isFromForeignPage({ headers }: HttpHead): boolean {
   const site = headers.get('sec-fetch-site')
   if (site !== undefined) return site !== 'same-origin' && site !== 'none'
@@ -257,7 +261,7 @@ function isBrowser({ headers }: HttpHead): boolean {
   )
 }
 
-/** Also refuses requests that a proxy on this machine passes on, and names that others may point here (DNS rebinding). */
+/** Also refuses requests forwarded by a local proxy, and host names that an attacker could point here (DNS rebinding). */
 function refusesStranger(
   { headers, isFromThisMachine }: HttpHead,
   { config }: NodeState,

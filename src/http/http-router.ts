@@ -1,6 +1,6 @@
 /**
- * HTTP router [Machine]: finds the route of each request of one connection, and checks its token. The head alone decides, so that
- * no client sends a body for nothing. Fixed routes come first; every other path belongs to the REST API.
+ * Routes and authenticates the requests of one connection. Only the request head is needed, so a request can be refused
+ * before its body is sent. Fixed routes take precedence; all other paths belong to the REST API.
  */
 
 import { Buffer } from 'node:buffer'
@@ -38,7 +38,7 @@ const FIXED_PATHS = new Set(ROUTES.map(({ path }) => path))
 const PREFIXES = [...FIXED_PATHS]
   .filter((path) => path.includes(':'))
   .map((path) => ({ path, prefix: prefixOf(path) }))
-/** The health checks of Kubernetes and of load balancers cannot show a certificate. */
+/** Health checks from Kubernetes and load balancers cannot present a certificate. */
 const PUBLIC_PATHS = new Set(HEALTH_ROUTES.flatMap(({ access, path }) => (access === 'public' ? path : [])))
 const UNCERTIFIED = problem(403, 'FORBIDDEN', NO_CERTIFICATE)
 const TOO_MANY_CLIENTS = problem(503, 'OVERLOADED', 'ERR max number of clients reached')
@@ -57,11 +57,11 @@ export class HttpRouter implements HttpConversation {
   readonly #context: HttpContext
   readonly #rest: RestSession
   readonly #admitsClient: () => boolean
-  /** The current request; undefined: it needs no credentials. */
+  /** The current request, or undefined if it needs no credentials. */
   #admitted: { readonly endpoint: ProtectedEndpoint; requester: Requester } | undefined
   #isClosed = false
 
-  /** `admitsClient` is called for each request with valid credentials. False: the node has no room for this connection. */
+  /** `admitsClient` is called for each request with valid credentials, and returns false if the client limit is reached. */
   constructor(context: HttpContext, rest: RestSession, admitsClient: () => boolean) {
     this.#context = context
     this.#rest = rest
@@ -131,7 +131,7 @@ export class HttpRouter implements HttpConversation {
       return routed
     return (body, respond) => {
       if (outcome.coversBody?.(body) === false) return respond(endpoint.answerOf(BAD_SIGNATURE))
-      // A client may hold back its body until its user or its token has changed.
+      // The user or token may have changed while the body was being received.
       const requester = revalidated(outcome, this.#context.node.state)
       if (requester === undefined) return respond(endpoint.answerOf(UNAUTHORIZED))
       serve(requester === outcome ? routed : this.#authorize(endpoint, requester), body, respond)
@@ -155,7 +155,7 @@ export class HttpRouter implements HttpConversation {
       })
     const refusal = route.access === 'page' ? refusesPage(head, state) : undefined
     if (refusal !== undefined) return answerOf(refusal)
-    // All bodies share one limit. Without this check, anybody could use it up with eight health checks.
+    // All bodies share one budget. Without this check, anyone could exhaust it with eight health checks.
     return head.bodyLength === 0 ? this.#handlerOf(route, head) : answerOf(NO_BODY)
   }
 

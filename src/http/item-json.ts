@@ -1,12 +1,12 @@
 /**
- * Item JSON [Rule]: reads requests of the item port from JSON and queries, and writes their outcomes as JSON.
- * Unknown fields are refused: a misspelt expiry must not be lost.
+ * Parses item API requests from JSON bodies and query strings, and serializes their results. Unknown fields are
+ * refused, so that a misspelled expiry is not silently ignored.
  *
  *   POST   /internal/set   {key, value, expiration_ms | expires_at, consistency, database, replicate, version, term}
  *   GET    /internal/get   ?key&consistency&database&local
  *   DELETE /internal/del   ?key&consistency&database&replicate&version&term
  *
- * `replicate: false` with `version` and `term` marks a copy that already has its version.
+ * `replicate: false` with `version` and `term` marks a replica write, whose version is already assigned.
  */
 import { Buffer } from 'node:buffer'
 import { LEVELS, type Level } from '../session/consistency-level.ts'
@@ -73,7 +73,7 @@ export function readRemove(query: ReadonlyMap<string, string>): RemoveRequest | 
   return { ...common, stamp } as RemoveRequest
 }
 
-/** `hasBytes`: the format has a type for bytes, so they need no encoding. */
+/** `hasBytes` means the output format has a binary type, so bytes need no encoding. */
 export function outcomeJson(
   outcome: Stored | Found | Removed | Problem,
   request: { key: Buffer },
@@ -115,7 +115,7 @@ export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
 }
 
-/** A query has only text: convert what looks like a number or a boolean. */
+/** Query values are all strings, so convert those that look like numbers or booleans. */
 function jsonOf(query: ReadonlyMap<string, string>): Json {
   const json: Record<string, unknown> = Object.create(null) as Record<string, unknown>
   for (const [name, text] of query) {
@@ -131,7 +131,7 @@ function strangerIn(names: readonly string[], known: readonly string[]): Problem
   return stranger === undefined ? undefined : badRequest(`unknown field '${stranger.slice(0, 64)}'`)
 }
 
-/** `query`: the characters of its key are bytes already. */
+/** If `query` is given, its key is already decoded to one character per byte. */
 function readCommon(
   json: Json,
   query?: ReadonlyMap<string, string>,

@@ -1,9 +1,9 @@
 /**
- * Item port [Data]: what a program may ask of a node about one key: set, get, remove. node-items.ts implements it.
+ * Interface of the item API: set, get and remove for a single key. Implemented by node-items.ts.
  *
- * A request without a stamp comes from a client: the node takes care of owners, quorum and hints. A request with a stamp is a
- * copy that already has its version: only this node stores it, and only if it has nothing newer. Every request is answered
- * once, later.
+ * A request without a stamp is a client request, for which the node handles routing, quorum and hints. A request with a
+ * stamp is a replica write whose version is already assigned: only this node stores it, and only if it has nothing
+ * newer. Every callback runs exactly once, asynchronously.
  */
 import type { Level } from '../session/consistency-level.ts'
 
@@ -15,21 +15,21 @@ export interface Stamp {
 interface ItemRequest {
   readonly key: Buffer
   readonly database: number
-  /** Undefined: the level configured at the node. */
+  /** Defaults to the node's configured level. */
   readonly level: Level | undefined
 }
 
 export interface SetRequest extends ItemRequest {
   readonly value: Buffer
-  /** Counted from the moment when the request runs; 0: none. */
+  /** Relative to when the request runs; 0 means no TTL. */
   readonly ttlMs: number
-  /** Wall ms; 0: never, unless `ttlMs` says so. */
+  /** Unix time in ms; 0 means no absolute expiry. */
   readonly expiresAtMs: number
   readonly stamp: Stamp | undefined
 }
 
 export interface GetRequest extends ItemRequest {
-  /** The node's own copy is enough, if the node is an owner. */
+  /** Allows a local read if this node is an owner. */
   readonly isOwnCopyEnough: boolean
 }
 
@@ -39,11 +39,11 @@ export interface RemoveRequest extends ItemRequest {
 
 export interface Item extends Stamp {
   readonly value: Buffer
-  /** 0: never. */
+  /** 0 means no expiry. */
   readonly expiresAtMs: number
 }
 
-/** `current`: the version now under the key, that of the copy or a newer one. Undefined: the request was no copy. */
+/** `current` is the key's version after a replica write: the given one or a newer one. Undefined for client requests. */
 export interface Stored {
   readonly kind: 'stored'
   readonly current: Stamp | undefined
@@ -60,7 +60,7 @@ export interface Removed {
   readonly current: Stamp | undefined
 }
 
-/** Why a request failed. `OUTCOME_UNKNOWN`: it may have been done; with every other code it was not. */
+/** Why a request failed. With code `OUTCOME_UNKNOWN` it may have been applied; with any other code it was not. */
 export interface Problem {
   readonly kind: 'problem'
   readonly status: number

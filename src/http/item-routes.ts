@@ -1,5 +1,5 @@
 /**
- * Item routes [Table]: keys with their versions as JSON. The routes are closed unless the operator sets `http-items yes`.
+ * JSON routes for keys and their versions. Disabled unless the operator sets `http-items yes`.
  */
 import { isProblem, outcomeJson, readGet, readRemove, readSet } from './item-json.ts'
 import { type Problem, problem } from './item-port.ts'
@@ -35,7 +35,7 @@ function refuses({ node }: HttpContext, { headers, method }: HttpHead): Problem 
   return method === 'POST' && !JSON_TYPE.test(headers.get('content-type') ?? '') ? NOT_JSON : undefined
 }
 
-/** As over REST, a database other than 0 needs the permission for SELECT. */
+/** As in the REST API, a database other than 0 requires permission to run SELECT. */
 function permitted<Request extends { readonly database: number }>(
   request: Request | Problem,
   { state }: HttpContext['node'],

@@ -1,5 +1,5 @@
 /**
- * JSON bytes [Rule]: binary keys and values in JSON and in queries. Valid UTF-8 is written as text, everything else as
+ * Encoding of binary keys and values in JSON and query strings. Valid UTF-8 is written as text, anything else as
  * base64, and a second field names the encoding.
  */
 import { Buffer, isUtf8 } from 'node:buffer'
@@ -20,15 +20,15 @@ export function isEncoding(word: unknown): word is Encoding {
   return word === 'utf8' || word === 'base64'
 }
 
-/** Undefined: the text does not match its encoding. So no byte is replaced silently. */
+/** Returns undefined if the text is invalid in its encoding, rather than silently replacing bytes. */
 export function decodeBytes(text: string, encoding: Encoding): Buffer | undefined {
   const bytes = Buffer.from(text, encoding)
   return bytes.toString(encoding) === text ? bytes : undefined
 }
 
 /**
- * Parses a query into names and values, one character per byte; undefined: it is malformed, or repeats a name. `%41` is a
- * byte, whatever text it may belong to, so any key can be named without base64.
+ * Parses a query string into latin1 names and values. Returns undefined if it is malformed or repeats a name. Each
+ * `%XX` decodes to one byte, valid UTF-8 or not, so any key can be given without base64.
  */
 export function readQuery(query: string): Map<string, string> | undefined {
   const found = new Map<string, string>()
@@ -42,7 +42,7 @@ export function readQuery(query: string): Map<string, string> | undefined {
   return found
 }
 
-/** One character per byte; undefined: the text is malformed. */
+/** Decodes to one character per byte. Returns undefined if the text is malformed. */
 export function percentDecoded(text: string): string | undefined {
   if (!text.includes('%')) return text
   if (/%(?![0-9a-fA-F]{2})/.test(text)) return undefined

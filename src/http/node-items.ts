@@ -1,7 +1,7 @@
 /**
- * Node items [Machine]: the item port of the node in this process. A request of a client becomes the commands that a Redis
- * client would send, at the requested consistency level. A copy is applied like data from other owners, by the same conflict
- * rule, so an older copy changes nothing.
+ * Implements the item API on the local node. A client request is translated into Redis commands at the requested
+ * consistency level. A replica write goes through the same conflict rule as data from other owners, so a stale one has
+ * no effect.
  */
 
 import { Buffer } from 'node:buffer'
@@ -28,7 +28,7 @@ import {
 } from './item-port.ts'
 import type { OwnClient, OwnReplies, OwnRequest } from './own-client.ts'
 
-/** Applies copies in the way in which data from other owners are applied. */
+/** Applies replica writes through the same path as data from other owners. */
 export interface CopiesPort {
   take(bytes: Buffer): ApplyResult
   /** The highest term this node knows of for the slot. */
@@ -40,7 +40,7 @@ interface Requester {
   readonly traceparent: string | undefined
 }
 
-/** By the first word of the error reply: the HTTP status, and a code that tells a program what it can do. */
+/** Maps the prefix of an error reply to an HTTP status and a machine-readable code. */
 const PROBLEMS: ReadonlyMap<string, readonly [status: number, code: string]> = new Map([
   ['TIMEOUT', [504, 'OUTCOME_UNKNOWN']],
   ['NOREPLICAS', [503, 'NOT_DONE']],
@@ -56,7 +56,7 @@ export const BUSY = problem(503, 'BUSY', 'this node is running a long script')
 const NO_DATABASE = badRequest('ERR DB index is out of range')
 const ALONE = problem(409, 'NO_MESH', 'this node is standalone and accepts no copies')
 const FOREIGN = problem(409, 'VERSION_REFUSED', 'this node does not know that term')
-/** A copy comes from a client, which must not be able to move the mesh time far ahead. */
+/** Replica writes come from clients, which must not be able to push mesh time far ahead. */
 const VERSION_LEAD_MS_MAX = 120_000
 const SKEWED = problem(409, 'VERSION_REFUSED', 'the version is too far ahead of the clock of this node')
 
@@ -67,7 +67,7 @@ export class NodeItems {
   readonly #bytes = new ByteWriter()
   readonly #keyState: KeyState
 
-  /** `copies`: undefined in a standalone node. */
+  /** `replica` is undefined on a standalone node. */
   constructor(node: Node, client: OwnClient, copies: CopiesPort | undefined) {
     this.#node = node
     this.#client = client
@@ -75,7 +75,7 @@ export class NodeItems {
     this.#keyState = new KeyState(node.space)
   }
 
-  /** `remote`: address of the requester, for CLIENT LIST and MONITOR. */
+  /** `remote` is the requester's address, for CLIENT LIST and MONITOR. */
   portFor(remote: string, traceparent?: string): ItemPort {
     const requester = { remote, traceparent }
     return {
@@ -131,7 +131,7 @@ export class NodeItems {
   ): Stamp | Problem {
     if (this.#copies === undefined) return ALONE
     if (this.#node.state.pause.isOn) return BUSY
-    // A copy with a term that no primary was granted would win against every later write.
+    // A write with a term that no primary was granted would win against every later write.
     if (stamp.term > this.#copies.termOf(this.#node.space.groups.slotOf(key, 0, key.length))) return FOREIGN
     if (!isSelectable(database, this.#node.state.config)) return NO_DATABASE
     const { space, state } = this.#node
@@ -148,14 +148,17 @@ export class NodeItems {
     return version === 0 ? stamp : { version, term }
   }
 
-  /** Sends the commands at the level and database of the request; passes on the last reply, or the first error. */
+  /**
+   * Runs the commands at the request's consistency level and database. Calls `done` with the last reply or the first
+   * error.
+   */
   #request(
     { remote, traceparent }: Requester,
     { database, level }: Pick<GetRequest, 'database' | 'level'>,
     commands: readonly OwnRequest[],
     done: (reply: { readonly value: unknown } | Problem) => void,
   ): void {
-    // After a SELECT that has failed, the commands would run in database 0.
+    // If SELECT failed, the commands would run in database 0.
     if (!isSelectable(database, this.#node.state.config)) return this.#client.soon(() => done(NO_DATABASE))
     const setupRequests: OwnRequest[] = []
     if (level !== undefined) setupRequests.push(['MESH', 'CONSISTENCY', 'READ', level, 'WRITE', level])
@@ -173,7 +176,7 @@ function lastOf(replies: OwnReplies | undefined): { readonly value: unknown } | 
   return problem(status, code, error.message)
 }
 
-/** The reply of MESH ITEM. */
+/** Parses a MESH ITEM reply. */
 function foundIn(reply: unknown): Found | Problem {
   if (!Array.isArray(reply)) return { kind: 'found', item: undefined }
   const figures = new Map<string, unknown>()

@@ -1,5 +1,5 @@
 /**
- * Open HTTP [Adapter]: connects the HTTP routes to one node, and opens the HTTP port for them.
+ * Wires the HTTP routes to a node and opens the HTTP port.
  */
 
 import { monotonicMs } from '../../gossip/index.ts'
@@ -19,11 +19,11 @@ import type { HttpContext } from './route.ts'
 
 export interface HttpOptions {
   readonly hosts: readonly string[]
-  /** 0 takes any free port, the same for all hosts. */
+  /** 0 picks a free port, the same one for all hosts. */
   readonly port: number
   readonly limits?: Partial<HttpLimits>
   readonly timers: TimerGroup
-  /** A request has thrown, and its connection is closed. */
+  /** Called when handling a request throws. Its connection is closed. */
   onError(error: unknown): void
 }
 
@@ -32,7 +32,7 @@ export interface RunningHttp {
   readonly context: HttpContext
   /** Serves a client of the HTTPS port. */
   adopt(client: TlsClient): void
-  /** From now on readiness checks fail, and connections are not kept alive. Everything else goes on. */
+  /** Fails readiness checks and disables keep-alive from now on. Requests are still served. */
   drain(): void
   close(graceMs?: number): Promise<void>
 }

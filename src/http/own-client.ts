@@ -1,6 +1,6 @@
 /**
- * Own client [Machine]: a client of this node inside its own process. Requests enter as the bytes that any client would send,
- * so routing, quorum, parking and limits apply as usual. The caller has checked the token, so the client is authenticated.
+ * An in-process client of this node. Requests are fed in as RESP bytes, so routing, quorum, parking and limits apply as
+ * usual. The session starts out authenticated, because the caller has already checked the token.
  */
 
 import RedisParser from 'redis-parser'
@@ -19,13 +19,13 @@ import type { Session } from '../session/session.ts'
 import { TRUSTED } from '../users/user.ts'
 
 export interface OwnClientPorts extends Pick<Clock, 'wallMs' | 'after'> {
-  /** Calls `run` when this round of the event loop has ended. */
+  /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void
   onError(error: unknown): void
 }
 
 export interface ReplyListener {
-  /** A piece of the replies. It is valid only during the call. */
+  /** Receives a chunk of reply bytes, valid only during the call. */
   onBytes(bytes: Buffer): void
   /** The node has closed the connection. */
   onClosed(): void
@@ -42,10 +42,10 @@ export interface OwnConnection {
 }
 
 export type OwnRequest = readonly (string | Buffer)[]
-/** As redis-parser gives them: errors are Errors, strings are bytes. */
+/** As returned by redis-parser: errors are Errors and strings are Buffers. */
 export type OwnReplies = readonly unknown[]
 
-/** Longer than a request may be parked for its slot and then wait for the reply of another node. */
+/** Exceeds the longest time a request can be parked for its slot and then wait for another node's reply. */
 const DEADLINE_MS = 10_000
 const LOOK_MS = 1000
 
@@ -54,7 +54,7 @@ export class OwnClient {
   readonly #ports: OwnClientPorts
   readonly #turns: TurnQueue<Connection>
   readonly #context: ConstructorParameters<typeof Connection>[1]
-  /** Calls of `request` without an answer, the oldest first. */
+  /** Pending `request` calls, oldest first. */
   readonly #open = new Set<{ readonly dueMs: number; readonly end: () => void }>()
   #isWatching = false
 
@@ -124,7 +124,10 @@ export class OwnClient {
     }
   }
 
-  /** `remote`: the requester, for operators. `callback` gets undefined if no reply came in time; it never runs in this call. */
+  /**
+   * `remote` is the client address shown to operators. `callback` always runs asynchronously, and gets undefined on
+   * timeout.
+   */
   request(
     remote: string,
     requests: readonly OwnRequest[],
@@ -158,7 +161,7 @@ export class OwnClient {
     this.#ports.soon(run)
   }
 
-  /** One timer for all requests, and none while no request waits. */
+  /** One deadline timer serves all requests, and runs only while some are pending. */
   #watch(): void {
     if (this.#isWatching || this.#open.size === 0) return
     this.#isWatching = true
@@ -179,7 +182,7 @@ export class OwnClient {
     this.#turns.flush()
   }
 
-  /** A command that throws ends only its own connection. */
+  /** A command that throws closes only its own connection. */
   #guard(connection: Connection, run: () => void): void {
     try {
       run()

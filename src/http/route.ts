@@ -1,5 +1,5 @@
 /**
- * Route [Data]: one row of the table of HTTP routes, the request that its function gets, and the answer that it gives.
+ * Types and helpers shared by all HTTP routes: route definitions, requests and responses.
  */
 
 import type { Buffer } from 'node:buffer'
@@ -30,7 +30,7 @@ export type Credential =
   /** The request comes from this machine, and the node has no tokens or passwords. */
   | { readonly kind: 'local' }
 
-/** Who has sent a request. It may do what both its access and its user allow. */
+/** The authenticated sender of a request. It may do only what both its access level and its ACL user allow. */
 export interface Requester {
   readonly access: Access
   readonly user: User
@@ -39,7 +39,7 @@ export interface Requester {
   readonly coversBody?: (body: Buffer) => boolean
 }
 
-/** What is known of a request before its body. All texts have one character per byte. */
+/** The request line, headers and connection details. All strings are latin1. */
 export interface HttpHead {
   readonly method: string
   readonly path: string
@@ -48,15 +48,15 @@ export interface HttpHead {
   readonly isFromThisMachine: boolean
   /** The common name of the client's verified certificate. Empty if it has none, or if tls-auth-clients-user is off. */
   readonly certificateName: string
-  /** The client has come over HTTPS without the certificate that tls-auth-clients demands. */
+  /** The client connected over HTTPS without the certificate that tls-auth-clients requires. */
   readonly lacksCertificate: boolean
-  /** By name in lower case. */
+  /** Keyed by lowercase name. */
   readonly headers: ReadonlyMap<string, string>
   readonly bodyLength: number | 'chunked'
 }
 
 export interface Visit {
-  /** Undefined if the route is open to everybody. */
+  /** Undefined if the route needs no authentication. */
   readonly requester?: Requester | undefined
   readonly head: HttpHead
   /** Percent-decoded, and without `_token`. */
@@ -82,7 +82,7 @@ export interface HttpAnswer {
   readonly body?: string | Buffer
   /** Begins the stream. The adapter calls the returned function once, when the stream has ended for any reason. */
   readonly events?: (stream: EventStream) => () => void
-  /** The body has the replies to several commands, which may be those of different people. */
+  /** The body contains replies to several commands, possibly on behalf of different end users. */
   readonly hasSeveralReplies?: boolean
   /** Names in lower case. */
   readonly headers?: Readonly<Record<string, string>>
@@ -93,16 +93,16 @@ export type Respond = (answer: HttpAnswer) => void
 /** Serves a request whose head was accepted, and calls `respond` once. `body` is valid only during the call. */
 export type Handler = (body: Buffer, respond: Respond) => void
 
-/** The decision on the head of a request: its answer, or the function that takes its body. */
+/** The result of routing a request head: an immediate response, or a handler for the body. */
 export type Routed = HttpAnswer | Handler
 
-/** A result that needs other nodes or the authenticator of the program. */
+/** An asynchronous result that depends on other nodes or the application's authenticator. */
 export interface Pending<Result> {
-  /** Calls `done` once, perhaps within the call. */
+  /** Calls `done` exactly once, possibly synchronously. */
   start(done: (result: Result) => void): void
 }
 
-/** The parts of one node that routes use. */
+/** The node components that routes use. */
 export interface HttpContext {
   readonly node: Node
   /** Undefined with `mesh no`. */
@@ -110,7 +110,7 @@ export interface HttpContext {
   readonly client: OwnClient
   readonly items: NodeItems
   readonly signatures: UsedSignatures
-  /** Calls `callback` once with all metrics; undefined: they could not be read. */
+  /** Calls `callback` once with all metrics, or with undefined if collection failed. */
   readonly scrape: (callback: (exposition: Exposition | undefined) => void) => void
   /** The node is shutting down: load balancers should use other nodes. */
   isDraining: boolean
@@ -124,9 +124,12 @@ export interface Route {
   readonly method: 'GET' | 'POST' | 'DELETE'
   /** May end in `/:name`. */
   readonly path: string
-  /** `page`: a file without data. It is public if the node has tokens, because the page must be able to ask for one. */
+  /**
+   * `page` is for static files. They are public if the node has tokens, because the page must load in order to prompt
+   * for one.
+   */
   readonly access: Access | 'public' | 'page'
-  /** The route shows or changes keys: a user needs this command, on all keys. */
+  /** For routes that read or change keys: the command that the ACL user must be allowed to run on all keys. */
   readonly keysCommand?: string
   /** A further check before the body is read. */
   readonly refuses?: (context: HttpContext, head: HttpHead) => Problem | undefined
@@ -141,11 +144,11 @@ export function answerOf({ code, error, status }: Problem): HttpAnswer {
   return status === 401 ? { status, json, headers: { 'www-authenticate': 'Bearer' } } : { status, json }
 }
 
-/** JSON.parse needs some fifty bytes of heap for each value, and a full heap ends the process. */
+/** JSON.parse needs about 50 bytes of heap per value, and heap exhaustion kills the process. */
 export const JSON_VALUES_MAX = 500_000
 const [QUOTE, COMMA, OPEN, BACKSLASH, OPEN_OBJECT] = [34, 44, 91, 92, 123]
 
-/** Undefined if the body is no JSON, or has too many values. */
+/** Returns undefined if the body is not valid JSON or has too many values. */
 export function jsonOf(body: Buffer): unknown {
   if (body.length > JSON_VALUES_MAX && valueCountOf(body) > JSON_VALUES_MAX) return undefined
   try {

@@ -1,5 +1,5 @@
 /**
- * Routes [Table]: all fixed HTTP routes of a node. Every other path is a command of the REST API.
+ * All fixed HTTP routes of a node. Any other path is a REST API command.
  */
 import { HEALTH_ROUTES } from './health-routes.ts'
 import { ITEM_ROUTES } from './item-routes.ts'

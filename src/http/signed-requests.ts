@@ -1,13 +1,13 @@
 /**
- * Signed requests [Rule]: an HTTP request that proves a token without showing it. Whoever reads the request on its way,
- * or in the log of a proxy, can neither change it nor send it again.
+ * HMAC request signing, which proves possession of a token without sending it. An attacker who sees the request in
+ * transit or in a proxy log can neither modify nor replay it.
  *
  *   Authorization: HMAC-SHA256 time=SECONDS, nonce=WORD, body=SHA256, signature=HMAC
- *   HMAC = HMAC-SHA256 with the token over these lines: time, nonce, method, path with query, body, and then
+ *   HMAC = HMAC-SHA256, keyed with the token, of these lines: time, nonce, method, path with query, body, and then
  *          `name:value` for each of SIGNED_HEADERS that the request has
  *
- * The body is read only after the head has shown that the signature is right, and the mesh has confirmed that it is recent and
- * unused (mesh/used-signatures.ts). The hash of the body is compared last.
+ * The body is read only after the signature has been verified and the mesh has confirmed that it is recent and unused
+ * (mesh/used-signatures.ts). The body hash is compared last.
  */
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
 import type { HttpHead } from './route.ts'
@@ -24,7 +24,7 @@ export interface Signature {
   covers(body: Buffer): boolean
 }
 
-/** Undefined: the header is malformed. */
+/** Returns undefined if the header is malformed. */
 export function signatureOf({ headers, method, path, query }: HttpHead): Signature | undefined {
   const [, time, nonce, bodyHash, hex] = FIELDS.exec(headers.get('authorization') ?? '') ?? []
   if (hex === undefined) return undefined

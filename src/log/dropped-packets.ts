@@ -1,10 +1,10 @@
 /**
- * Dropped packets [Table + machine]: reports once a minute how much gossip this node dropped, and why, while there is any. An
- * attack, a different secret and a network that repeats packets look the same from outside: the reasons tell them apart.
+ * Logs a per-minute summary of dropped gossip packets, if there are any. The breakdown by reason distinguishes an
+ * attack from a mismatched secret or a network that duplicates packets.
  */
 import { counted, type OperatorLog } from './operator-log.ts'
 
-/** By reason, since the process began. */
+/** Counts by reason since process start. */
 export type DropCounts = Readonly<Record<string, number>>
 
 const EVERY_MS = 60_000
@@ -22,7 +22,7 @@ const REASONS: Readonly<Record<string, string>> = {
   decode: 'not gossip packets',
   oversize: 'too long',
 }
-/** Normal in a healthy mesh, too: packets that a node sent to itself, and bursts, whose content later gossip repeats. */
+/** Expected even in a healthy mesh: packets that a node sent to itself, and bursts whose content later gossip repeats. */
 const ROUTINE: ReadonlySet<string> = new Set(['own', 'budget'])
 
 export const DROP_REASONS: readonly string[] = [...Object.keys(REASONS), ...ROUTINE]

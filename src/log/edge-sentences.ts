@@ -1,5 +1,5 @@
 /**
- * Edge sentences [Rule]: what operators read about nodes without data, in the logs of those nodes and of the data nodes.
+ * Log messages about edge nodes, used by both edge and data nodes.
  */
 import { counted, lasted } from './operator-log.ts'
 

@@ -1,9 +1,8 @@
 /**
- * Line outlet [Machine]: queues lines for an output that may accept nothing for a while: a full disk, or a pipe without a
- * reader. Writing a line never blocks. Lines queue up to a limit. Later lines are lost and counted, and the count is reported
- * as soon as the output accepts everything again.
+ * A non-blocking line writer for an output that may stall, such as a full disk or a pipe without a reader. Lines are
+ * queued up to a limit. Further lines are dropped, and their count is reported once the queue has drained.
  *
- *   nothing queued: written at once | some queued: written by `retry` | too much queued: lost
+ *   queue empty: written immediately | queue not empty: written by `retry` | queue full: dropped
  */
 import { Buffer } from 'node:buffer'
 
@@ -11,11 +10,11 @@ import { Buffer } from 'node:buffer'
 export const QUEUED_BYTES_MAX = 262_144
 
 export interface OutletPorts {
-  /** Returns how many bytes the output accepted: 0 while it accepts none. */
+  /** Returns the number of bytes written, or 0 if the output is blocked. */
   write(bytes: Buffer, start: number): number
-  /** Lines are queued: call `retry` until it returns true. */
+  /** Called when lines start to queue. The owner must call `retry` until it returns true. */
   onStuck(): void
-  /** The output accepts everything again; `count` lines were lost before. */
+  /** Called when the queue has drained after `count` lines were dropped. */
   onLost(count: number): void
 }
 
@@ -43,7 +42,7 @@ export class LineOutlet {
   /** `line` has no newline at its end. */
   write(line: string): void {
     const bytes = Buffer.from(`${line}\n`, 'utf8')
-    // After a lost line, drop all lines until the loss is reported: the report then stands where the lines are missing.
+    // Keep dropping until the loss is reported, so that the report appears exactly at the gap.
     if (this.#lostCount > 0 || this.#queuedBytes + bytes.length > QUEUED_BYTES_MAX) {
       this.#lostCount++
       this.counters.linesLost++
@@ -55,7 +54,7 @@ export class LineOutlet {
     if (!wasStuck && !this.retry()) this.#ports.onStuck()
   }
 
-  /** True: everything that was queued is written. */
+  /** Returns true once the queue is empty. */
   retry(): boolean {
     while (this.#queue.length > 0) {
       const line = this.#queue[0]!

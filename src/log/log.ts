@@ -1,9 +1,9 @@
 /**
- * Log [Machine]: one line per event, as JSON for machines or short text for people, handed to a sink.
+ * The logger. Writes one line per event to a sink, as JSON or human-readable text.
  *
- * A message is a constant sentence, and everything that varies goes into fields. So the message is the key of the rate limit,
- * and a partition cannot flood the disk: ten lines a second for a message, then a count of the rest. Levels have Redis' names
- * and pino's numbers. A field whose name sounds like a secret is never printed.
+ * Messages are constant strings, and variable data goes into fields. This lets the message serve as the rate limit key,
+ * so a partition cannot flood the disk: each message gets ten lines per second, then a count of the rest. Levels use
+ * Redis' names and pino's numbers. Fields whose names suggest a secret are redacted.
  */
 export type LogLevel = 'debug' | 'verbose' | 'notice' | 'warning'
 export type LogFormat = 'json' | 'pretty'
@@ -22,7 +22,7 @@ const NUMBERS: Readonly<Record<LogLevel, number>> = { debug: 10, verbose: 20, no
 
 const LINES_PER_SECOND_MAX = 10
 const WINDOW_MS = 1000
-/** Messages are constants, so there are few; messages beyond this number are counted as one. */
+/** Limit on distinct rate limit keys. Further messages share one key. */
 const MESSAGES_MAX = 1024
 const MESSAGE_LENGTH_MAX = 2000
 const FIELD_LENGTH_MAX = 1000
@@ -40,7 +40,7 @@ interface Window {
   suppressedCount: number
 }
 
-/** What a log and its children share. */
+/** State shared by a logger and its children. */
 interface Output {
   readonly sink: (line: string) => void
   readonly nowMs: () => number
@@ -67,7 +67,7 @@ export class Log {
     }
   }
 
-  /** The same log under another name; level, node and limits stay common. */
+  /** Returns a logger for another component, sharing the level, node name and rate limits. */
   child(component: string): Log {
     return new Log(this.output, component, this.output)
   }
@@ -76,12 +76,12 @@ export class Log {
     this.output.threshold = NUMBERS[level]
   }
 
-  /** Each line also gets the fields of the request that runs at that moment, if there is one. */
+  /** Adds the fields of the currently running request, if any, to each line. */
   setRequestFields(read: () => LogFields | undefined): void {
     this.output.requestFields = read
   }
 
-  /** True if lines of this level are printed. Ask before gathering costly fields. */
+  /** Whether this level is enabled. Check it before computing expensive fields. */
   isOn(level: LogLevel): boolean {
     return NUMBERS[level] >= this.output.threshold
   }
@@ -103,8 +103,8 @@ export class Log {
   }
 
   /**
-   * Logs a complete sentence with names and figures. `event` is its kind, and the key of the rate limit. People see the
-   * sentence alone, machines the fields too.
+   * Logs a fully formatted message. `event` identifies its type and is the rate limit key. The pretty format prints
+   * only the message; JSON includes the fields.
    */
   report(level: LogLevel, event: string, sentence: string, fields: LogFields = {}): void {
     if (!this.isOn(level)) return
@@ -114,7 +114,7 @@ export class Log {
     this.print(level, this.component, now, sentence, isForPeople ? {} : { event, ...fields })
   }
 
-  /** Call about once a second, and before the process ends: reports how many lines were suppressed in windows that are over. */
+  /** Reports the lines suppressed in expired windows. Call about once a second and before exit. */
   onTick(): void {
     const now = this.output.nowMs()
     for (const [key, window] of this.output.windows) {
@@ -183,7 +183,7 @@ export class Log {
   }
 }
 
-/** True, too, if the clock was set back. */
+/** Also true if the clock was set back. */
 function isOver(window: Window, now: number): boolean {
   return now - window.startMs >= WINDOW_MS || now < window.startMs
 }
@@ -192,7 +192,7 @@ function shorten(text: string, lengthMax: number): string {
   return text.length <= lengthMax ? text : `${text.slice(0, lengthMax)}...`
 }
 
-/** Fields as printable values. A name that the log uses itself gets an underscore. */
+/** Converts fields to printable values and redacts secrets. Reserved names get a trailing underscore. */
 function readable(fields: LogFields): [name: string, value: string | number | boolean | null][] {
   const pairs: [string, string | number | boolean | null][] = []
   for (const [name, value] of Object.entries(fields)) {

@@ -1,16 +1,14 @@
 /**
- * Member messages [Machine]: reports to the operator what happened to the nodes of a mesh, as this node sees it. It compares
- * the present view with what it has reported, and reports a difference once that has lasted for a moment:
+ * Logs membership changes as this node sees them. It compares the current view with the last reported state, debounces
+ * the differences, and logs one message for all nodes with the same change.
  *
- *   member view  -  what was reported  =  news  ->  one sentence for all nodes with the same news
- *
- * So the start of thirty nodes, or the failure of half of them, takes a few lines, and an idle mesh logs nothing.
+ * So thirty nodes starting, or half of them failing, takes a few lines, and an idle mesh logs nothing.
  */
 import * as sentences from './member-sentences.ts'
 import { type MemberView, membersCount, type SeenNode } from './member-sentences.ts'
 import type { OperatorLog } from './operator-log.ts'
 
-/** The reported state of a node. `met`: nothing was reported yet. */
+/** The last reported state of a node. `met` means nothing has been reported yet. */
 type State = 'met' | 'here' | 'suspected' | 'away' | 'removed' | 'left'
 type News = Exclude<State, 'met'>
 
@@ -26,14 +24,14 @@ interface Entry {
   nextMs: number
   /** True once the node was seen ready, reported or not. */
   hasServed: boolean
-  /** When the node was in reach again, and how many keys this node had sent to others by then. */
+  /** When the node became reachable again, and this node's `keysSent` at that time. */
   returnedMs: number
   keysSentBefore: number
-  /** Who decided to remove the node; empty: it left by itself. */
+  /** Who removed the node. Empty if it left voluntarily. */
   removedBy: string
 }
 
-/** News are reported when no more of their kind came for `calmMs`, or when the first of them has waited for `mostMs`. */
+/** Changes of one kind are reported after `quietMs` without another, or `maxWaitMs` after the first. */
 const DELAYS: Readonly<Record<News, { readonly calmMs: number; readonly mostMs: number }>> = {
   away: { calmMs: 500, mostMs: 2000 },
   suspected: { calmMs: 3000, mostMs: 6000 },
@@ -44,7 +42,7 @@ const DELAYS: Readonly<Record<News, { readonly calmMs: number; readonly mostMs: 
 /** Extra delay for a member that this node has never seen ready: the two may still be connecting. */
 const CONTACT_MS = 5000
 const KINDS = Object.keys(DELAYS) as News[]
-/** Delay before lost keys that no absent node explains, and keys that are available again, are reported. */
+/** Delay before reporting a quorum loss or recovery that no membership message has covered. */
 const QUORUM_MS = 1500
 /** Former members to remember, so that their return is reported as a return. */
 export const FORMER_MAX = 1024
@@ -52,12 +50,12 @@ export const FORMER_MAX = 1024
 export class MemberMessages {
   readonly #operatorLog: OperatorLog
   readonly #entries = new Map<string, Entry>()
-  /** Undefined: this node has never been ready. */
+  /** Whether this node is a ready member. Undefined if it has never been. */
   #isIn: boolean | undefined
   #outMs = 0
   #contactMs = 0
   #keysReceivedBefore = 0
-  /** The reported share of unavailable keys, and since when they are unavailable. */
+  /** The last reported fraction of unavailable keys, and when they became unavailable. */
   #lostShare = 0
   #lostMs = 0
   #quorumNewsMs = Number.POSITIVE_INFINITY
@@ -70,14 +68,14 @@ export class MemberMessages {
     return this.#entries.size
   }
 
-  /** True while a change waits to be reported: call `look` again even if nothing else happens. */
+  /** True while a change is waiting to be reported. The caller must keep calling `poll` even if nothing else happens. */
   get isWaiting(): boolean {
     if (this.#lostShare > 0 || this.#quorumNewsMs !== Number.POSITIVE_INFINITY) return true
     for (const { next } of this.#entries.values()) if (next !== undefined) return true
     return false
   }
 
-  /** The node is no longer a member. `by`: who decided so; empty: the node left by itself. */
+  /** `by` is who removed the node, or empty if it left voluntarily. */
   onRemoved(id: string, by: string): void {
     const entry = this.#entries.get(id)
     if (entry !== undefined) entry.removedBy = by
@@ -99,12 +97,12 @@ export class MemberMessages {
     this.#forgetFormer()
   }
 
-  /** Called while this node is no member or has not caught up: what it sees of others then says nothing about the mesh. */
+  /** While this node is not a member or has not caught up, its view of the others is unreliable and is not reported. */
   #lookFromOutside(view: MemberView, nowMs: number): void {
     if (this.#isIn === true) {
       this.#isIn = false
       this.#outMs = this.#lostShare > 0 ? this.#lostMs : nowMs
-      // If all keys were reported as unavailable, the operator knows enough.
+      // Redundant if all keys were already reported as unavailable.
       if (this.#lostShare < 1) this.#operatorLog.report('warning', 'removed-here', sentences.removedHere())
       this.#contactMs = 0
       this.#quorumNewsMs = Number.POSITIVE_INFINITY
@@ -125,7 +123,8 @@ export class MemberMessages {
     const names = namesOf(here)
     const fields = { nodes: names, keys: learnt.keys, ms: Math.round(learnt.ms) }
     if (this.#isIn === false) {
-      // From outside this node has seen no removal. A silent node that is gone now has not left in good order.
+      // This node missed any removals while it was out. Assume that an unreachable node which is now gone did not leave
+      // gracefully.
       for (const entry of this.#entries.values()) if (entry.state === 'away') entry.removedBy ||= 'the mesh'
       const awayMs = nowMs - this.#outMs
       this.#operatorLog.report('warning', 'back-here', sentences.backHere(names, awayMs, learnt), fields)
@@ -168,10 +167,10 @@ export class MemberMessages {
     if (isRestarted && entry.state !== 'here') entry.birth = birth
   }
 
-  /** The node is no longer among the members. */
+  /** Handles a node that is no longer in the member list. */
   #miss(entry: Entry, nowMs: number): void {
     if (entry.state === 'met') this.#entries.delete(entry.id)
-    // Its end was reported, and a return that has not lasted is no news.
+    // Its departure was already reported, and a brief return is not worth reporting.
     else if (entry.state === 'removed' || entry.state === 'left') entry.next = undefined
     else this.#consider(entry, entry.removedBy === '' ? 'left' : 'removed', nowMs)
   }
@@ -195,7 +194,7 @@ export class MemberMessages {
     else if (kind === 'suspected') this.#report('notice', kind, sentences.suspected(namesOf(all)), all)
     else this.#reportEnd(kind, all, view)
     for (const entry of all) {
-      // The removal of a node that was away does not change since when the node is silent.
+      // When an unreachable node is removed, keep the time at which it became unreachable.
       if (kind !== 'removed' || entry.state !== 'away') entry.sinceMs = entry.nextMs
       entry.state = kind
       entry.next = undefined
@@ -247,7 +246,7 @@ export class MemberMessages {
     this.#report('warning', kind, sentences.removed(names, by, silentMs, leftCount), all, { by })
   }
 
-  /** Reports lost and regained keys that the messages about nodes did not mention. */
+  /** Reports quorum loss and recovery that the membership messages did not cover. */
   #lookAtQuorum(view: MemberView, nowMs: number): void {
     const { lostShare } = view
     const isNews = this.#lostShare === 0 ? lostShare > 0 : lostShare === 0 && view.isRecovered

@@ -1,17 +1,21 @@
 /**
- * Member sentences [Rule]: the wording of messages about members: which nodes, what happened, and what follows for the keys.
+ * Text of the membership log messages: which nodes, what happened, and the effect on key availability.
  */
 import { counted, lasted, listed } from './operator-log.ts'
 
 /**
- * `ready`: it serves; `catching-up`: in reach, still learning what it missed; `suspect`: suspected by gossip, but its link is
- * up; `away`: out of reach; `leaving`: on its way out, as requested; `joining`: in reach, not a member yet or again.
+ * - `ready`: serving
+ * - `catching-up`: reachable, still fetching what it missed
+ * - `suspect`: suspected by gossip, but its link is up
+ * - `away`: unreachable
+ * - `leaving`: leaving gracefully
+ * - `joining`: reachable, but not currently a member
  */
 export type MemberState = 'ready' | 'catching-up' | 'suspect' | 'away' | 'leaving' | 'joining'
 
 export interface SeenNode {
   readonly id: string
-  /** The name under which operators know the node. */
+  /** Display name. */
   readonly name: string
   /** Start time of the process: it changes with each restart. */
   readonly birth: number
@@ -25,7 +29,7 @@ export interface MemberView {
   readonly isEdge?: boolean
   /** The other members, and the nodes that are joining. */
   readonly others: readonly SeenNode[]
-  /** The share of all keys that cannot be read or written, because too few of their owners are in reach: 0 to 1. */
+  /** The fraction of keys (0 to 1) that are unavailable because too few of their owners are reachable. */
   readonly lostShare: number
   /** How many owners have to return before some of these keys are available again. */
   readonly missingCount: number
@@ -38,7 +42,7 @@ export interface MemberView {
   readonly keysSent: number
 }
 
-/** This node included, unless it is an edge node. */
+/** Includes this node unless it is an edge node. */
 export function membersCount({ isEdge, others }: MemberView): number {
   return others.filter(({ state }) => state !== 'joining').length + (isEdge ? 0 : 1)
 }
@@ -69,7 +73,7 @@ export function backHere(others: Names, awayMs: number, learnt: CaughtUp): strin
   return `${where} after ${lasted(awayMs)}${learntText(learnt)}`
 }
 
-/** `isBusy`: a command blocked the event loop, and the peers know that. */
+/** `isBusy` means a command blocked the event loop, and the peers were notified. */
 export function stoodStill(ms: number, isBusy: boolean): string {
   if (isBusy)
     return `requests were delayed for ${lasted(ms)}: a command ran too long, or the machine is overloaded`

@@ -1,6 +1,6 @@
 /**
- * Memory messages [Machine]: reports when the memory of a node is nearly full, when it is full, and when it has room again. A node
- * that is full for a moment only is not reported: keys may be about to be evicted, here or by other primaries.
+ * Logs when a node's memory is nearly full, full, and back below the limit. Brief spikes are not logged, because this
+ * node or other primaries may be about to evict keys.
  */
 import { lasted, type OperatorLog } from './operator-log.ts'
 
@@ -41,7 +41,7 @@ export class MemoryMessages {
     this.#operatorLog.report('warning', 'memory-nearly-full', sentence, { usedBytes, maxmemoryBytes })
   }
 
-  /** `isFull`: writes that need room are refused. */
+  /** `isFull` means that writes which need memory are being refused. */
   look(isFull: boolean, { maxmemoryBytes, policy }: MemorySettings, nowMs: number): void {
     if (isFull !== this.#wasFull) this.#changedMs = nowMs
     this.#wasFull = isFull

@@ -1,6 +1,6 @@
 /**
- * Operator log [Rule]: where sentences for operators go, and how they write lists of nodes, durations and counts. A sentence
- * says everything; `event` is its kind, for machines.
+ * The interface for operator-facing log messages, and formatters for node lists, durations and counts. Each message is
+ * self-contained; `event` is its machine-readable type.
  */
 import type { LogFields } from './log.ts'
 
@@ -10,10 +10,10 @@ export interface OperatorLog {
   report(level: MessageLevel, event: string, sentence: string, fields?: LogFields): void
 }
 
-/** More names than this are only counted, so that a sentence stays short in a mesh of hundreds of nodes. */
+/** Longer lists are abbreviated, so messages stay short in a mesh of hundreds of nodes. */
 const NAMES_MAX = 4
 
-/** `a`, `a and b`, `a, b and c`; of many nodes the first three and how many more. */
+/** `a`, `a and b`, `a, b and c`. A long list shows the first three names and a count of the rest. */
 export function listed(names: readonly string[]): string {
   if (names.length === 0) return 'nobody'
   if (names.length === 1) return names[0]!

@@ -1,5 +1,5 @@
 /**
- * Placement sentences [Rule]: what the log, the page, `status` and `doctor` say about the placement of a mesh.
+ * Messages about a mesh's placement, shared by the log, the web page, `status` and `doctor`.
  */
 import { lasted, listed } from './operator-log.ts'
 
@@ -7,11 +7,11 @@ export interface PlacementFacts {
   /** `auto`, or the placement that an operator has chosen. */
   readonly mode: string
   readonly phase: 'together' | 'spreading' | 'spread' | 'gathering'
-  /** The name of the primary of all keys; null: there is no such node. */
+  /** The name of the primary of all keys, or null if there is none. */
   readonly primary: string | null
-  /** Data nodes that hold no keys, because the mesh is together. */
+  /** Data nodes that hold no keys because the mesh is in single-primary mode. */
   readonly standbys: readonly string[]
-  /** Null: the mesh will not spread by itself, as things are. */
+  /** Time until the automatic switch to sharded mode, or null if none is scheduled. */
   readonly spreadsInMs: number | null
   /** Examples of requests that need one primary. */
   readonly requests: readonly string[]

@@ -1,9 +1,8 @@
 /**
- * Repeat limit [Machine]: decides if a repeated event is logged now: the first time, and then once in ten minutes while it
- * continues. Older entries are forgotten.
+ * Rate-limits a repeated log event to its first occurrence and then once every ten minutes.
  */
 export const AGAIN_MS = 600_000
-/** Beyond this number, new kinds are not logged until an old one is forgotten. */
+/** Beyond this many keys, new ones are not logged until an old one expires. */
 export const KINDS_MAX = 256
 
 export class RepeatLimit {
@@ -13,7 +12,7 @@ export class RepeatLimit {
     return this.#loggedMs.size
   }
 
-  /** True: log it now. */
+  /** Returns true, and records the time, if the event should be logged now. */
   noteIfDue(what: string, nowMs: number): boolean {
     const loggedMs = this.#loggedMs.get(what)
     if (loggedMs !== undefined && nowMs - loggedMs < AGAIN_MS) return false

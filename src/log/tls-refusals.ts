@@ -1,6 +1,6 @@
 /**
- * TLS refusals [Machine]: logs the clients that are refused because of TLS. Such a client tries again and again, so each reason is
- * logged once in ten minutes for each host.
+ * Logs clients refused for TLS reasons. Such clients keep retrying, so each reason is logged once every ten minutes per
+ * host.
  */
 import type { Log } from './log.ts'
 import { RepeatLimit } from './repeat-limit.ts'
@@ -10,7 +10,7 @@ export type OnRefused = (host: string, reason: string) => void
 export const NO_CERTIFICATE = 'this port needs a client certificate (tls-auth-clients)'
 export const NO_TLS_HERE = 'it began a TLS handshake, but this port has no TLS'
 
-/** `directive`: the name of the port. */
+/** `directive` names the port in the message. */
 export function tlsRefusals(log: Log, directive: string, nowMs: () => number): OnRefused {
   const limit = new RepeatLimit()
   return (host, reason) => {

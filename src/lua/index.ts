@@ -1,6 +1,6 @@
 /**
- * Lua engine [Machine]: compiles scripts and libraries, and runs them for a host (redis/host.ts). A node loads this file at its
- * first script. docs/inside/lua.md explains the engine.
+ * The Lua engine: compiles scripts and function libraries and runs them for a host (redis/host.ts). Loaded lazily on a
+ * node's first script. See docs/inside/lua.md.
  */
 import type { Args, ReplyWriter } from '../../resp/index.ts'
 import { compile } from './compiler/compile.ts'
@@ -46,7 +46,10 @@ import { first, isTrue, type LuaFunction, NONE, Table, type Value } from './runt
 const FIRST_KEY_AT = 3
 const ARGUMENT_BYTES = 48
 const FUNCTIONS_PER_LIBRARY_MAX = 10_000
-/** Measuring takes two garbage collections. What a library with a short text and a short run keeps is estimated instead. */
+/**
+ * Measuring a library's retained memory takes two garbage collections, so it is only estimated for short libraries that
+ * load quickly.
+ */
 const ESTIMATED_LENGTH_MAX = 2 ** 14
 const BYTES_PER_CHARACTER = 16
 const BYTES_PER_STEP = 64
@@ -94,7 +97,7 @@ class LuaProgram implements Program {
 
   run(host: ScriptHost, args: Args, keyCount: number, reply: ReplyWriter): boolean {
     begin(host, this.#globals)
-    // Known only after the script: it may publish a message to its own client.
+    // Not known until the script has finished, because it may publish a message to its own client.
     let replyStart = -1
     try {
       const result = this.#call(args, FIRST_KEY_AT + keyCount)
@@ -126,7 +129,7 @@ class LuaProgram implements Program {
     const message = messageOf(failure)
     forgetTailCall()
     if (failure instanceof Abort && message === ABANDONED) return false
-    // The values of the script are garbage now, and must not count as the base of the next script.
+    // Collect the script's garbage now, so that it does not inflate the next script's heap baseline.
     if (failure instanceof Abort && message === NO_MEMORY && meter.baseBytes !== Infinity) collectGarbage()
     const { position } = failure
     const suffix =
@@ -139,7 +142,7 @@ class LuaProgram implements Program {
 function tableOf({ bytes, ends, starts }: Args, from: number, to: number): Table {
   if (from === to) return new Table([])
   const start = starts[from]!
-  // One string for all arguments: slices of it cost less than strings of their own.
+  // Decode all arguments as one string, since slices are cheaper than separate strings.
   const text = textOfBytes(bytes, start, ends[to - 1]!)
   if (to - from === 1) return new Table([text])
   const values: Value[] = []
@@ -220,7 +223,8 @@ function registerFunctions(body: string, host: LibraryHost): RegisteredFunction[
   } catch (thrown) {
     return `ERR Error registering functions: ${messageOf(failureOf(thrown))}`
   } finally {
-    // Table and host refer to the functions. If they are dropped, they must not count as the base of the next measurement.
+    // The table and the host reference the functions. Release them, so that a discarded library does not inflate the
+    // next heap baseline.
     globals.table = functionGlobals
     releaseHost()
   }

@@ -1,6 +1,6 @@
 /**
- * Mesh adapters [Adapter]: opens the bus port of a node (gossip over UDP and links over TCP, on one port number) and supplies
- * clocks, timers, name lookups and the split-brain lease.
+ * Connects a mesh node to the OS: opens its bus port (UDP gossip and TCP links on the same port number) and supplies
+ * clocks, timers, DNS lookups and the split-brain lease.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -43,16 +43,16 @@ import { MeshStatus } from './status.ts'
 export interface RunningMesh {
   readonly mesh: MeshNode
   readonly secretFile: SecretFile | undefined
-  /** Resolves the seeds and begins to look for the mesh. */
+  /** Resolves the seeds and starts discovery. */
   start(): Promise<void>
   /**
-   * Leaves the mesh gracefully; resolves when done, or after a timeout. `lastWork` runs after the handover, while the
-   * other nodes still take requests from this one. It needs a timeout of its own.
+   * Leaves the mesh gracefully. Resolves when done or on timeout. `afterHandover` runs while the other nodes still
+   * accept requests from this one, and must enforce its own timeout.
    */
   leave(lastWork: () => Promise<unknown>): Promise<void>
-  /** The same for a node that will come back with its disk: it hands over only the role of the primary. */
+  /** Like `leave`, for a node that will restart from its disk: hands over only the primary role. */
   resign(lastWork: () => Promise<unknown>): Promise<void>
-  /** `hasFailed`: nothing more may leave, so the sockets are closed first. */
+  /** If `hasFailed`, the sockets are closed first so that nothing more is sent. */
   close(hasFailed: boolean): Promise<void>
 }
 
@@ -97,7 +97,7 @@ export async function openMesh(
   const faults = node.state.config.text('enable-debug-command') === 'no' ? null : new Faults(timing)
   const datagrams = faults === null ? null : new DatagramFaults(faults, sendDatagram)
   const speaker = speakerOf(settings, node.state.log, faults)
-  // The thread has only UDP.
+  // The busy-notice thread supports only UDP.
   if (transport) void speaker.close()
   const mesh = new MeshNode(node, settings, {
     ...timing,
@@ -254,7 +254,7 @@ function logNewPassword({ state }: Node): void {
   if (notice !== undefined) state.config.onChange('requirepass', () => state.log.warning(notice))
 }
 
-/** All addresses of this machine are one place, and so is the host that this node announces. */
+/** Canonicalizes an address: all local addresses and this node's advertised host count as the same host. */
 function placeOf(address: string, ownHost: string): string {
   const { host, port } = splitAddress(address)
   return host === ownHost || isOwnAddress(host) ? `here:${port}` : address
@@ -273,7 +273,7 @@ function speakerOf({ id }: MeshSettings, log: Log, faults: Faults | null): BusyT
   })
 }
 
-/** The address announced by a node bound to these hosts: the first that is no wildcard, else one of this machine. */
+/** The address to advertise: the first bind host that is not a wildcard, or else a local interface address. */
 export function reachableHost(bindHosts: readonly string[]): string {
   const literal = bindHosts.find((host) => host !== '0.0.0.0' && host !== '::')
   if (literal !== undefined) return literal
@@ -286,7 +286,7 @@ export function reachableHost(bindHosts: readonly string[]): string {
 }
 
 async function leave(mesh: MeshNode, timers: TimerGroup, lastWork: () => Promise<unknown>): Promise<void> {
-  // No node is there to take over or to be told.
+  // There is no other node to hand over to or notify.
   if (!mesh.members.hasOthers && mesh.membership.life.swim.aliveCount <= 1) return
   await new Promise<void>((resolve) => {
     const timeoutMs = mesh.node.state.config.number('shutdown-timeout') * 1000
@@ -343,7 +343,10 @@ async function startWith(mesh: MeshNode, seeds: SeedNames, guard: Guard): Promis
   )
 }
 
-/** The addresses of a name in this IP version; all of them if it has none. `localhost` often lists ::1 first. */
+/**
+ * Resolves a name to its addresses in the given IP family, or to all of them if there are none. `localhost` often lists
+ * ::1 first.
+ */
 export async function addressesOf(name: string, family: number): Promise<string[]> {
   const found = await process.getBuiltinModule('node:dns/promises').lookup(name, { all: true })
   const fitting = found.filter((one) => one.family === family)
@@ -354,7 +357,7 @@ function seedNames({ bindHosts, seeds, timers }: OpenMeshOptions, busPort: numbe
   return new SeedNames(seeds, busPort, {
     ...timingOf(timers),
     resolve: (name, callback) => {
-      // The seeds listen as this node does, and its UDP socket has only that IP version.
+      // The UDP socket supports only the bind address's IP family, and the seeds are assumed to use the same one.
       addressesOf(name, isIP(bindHosts[0]!)).then(callback, (error: NodeJS.ErrnoException) =>
         callback([], error.code ?? error.message),
       )

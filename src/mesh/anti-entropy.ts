@@ -1,6 +1,6 @@
 /**
- * Mesh anti-entropy [Machine]: connects the parts that compare copies with other owners: the schedule, the replies to
- * comparing peers, the check of possibly deleted keys, and the purge of tombstones that all owners have seen.
+ * Wires up anti-entropy: the repair schedule, replies to peers' Merkle requests, the check for possibly deleted keys,
+ * and the purge of tombstones that all owners have seen.
  */
 import { MerkleReplies } from '../replication/anti-entropy/merkle-replies.ts'
 import { AntiEntropy, RepairedSlots } from '../replication/anti-entropy/schedule.ts'
@@ -15,9 +15,9 @@ export interface MeshAntiEntropyParts extends OwnerParts {
   readonly recovery: SlotRecovery
   /** `repair-interval` in milliseconds; 0: repair is off. */
   intervalMs(): number
-  /** True if an owner is away, or has pending hints. */
+  /** True if any owner is unreachable or has pending hints. */
   isAnyBehind(): boolean
-  /** Has this replica all that the primary has written to the slot so far? If that is not known, the primary is asked. */
+  /** Whether this replica has all of the primary's writes to the slot so far. Queries the primary if that is unknown. */
   followsPrimary(slot: number): boolean
 }
 
@@ -48,7 +48,7 @@ export class MeshAntiEntropy {
     })
   }
 
-  /** True while a comparison runs or is ordered: its next step needs a tick. */
+  /** True while a comparison is running or queued, and so needs ticks. */
   get isAtWork(): boolean {
     const { antiEntropy, scans } = this
     return antiEntropy.isRunning || antiEntropy.queuedCount > 0 || scans.waitingCount > 0
@@ -70,9 +70,9 @@ export class MeshAntiEntropy {
   }
 
   /**
-   * Purges expired tombstones in small steps: those of deletes once every owner of the slot was compared since; those of
-   * expired keys while no owner is behind, because each owner sees the expiry itself. Both only where a purge mark can
-   * take their place.
+   * Purges old tombstones incrementally. A delete's tombstone goes once all owners of the slot have been compared since
+   * the delete. An expired key's tombstone goes when no owner is behind, because each owner sees the expiry itself.
+   * Both require that a purge mark can replace the tombstone.
    */
   #tendTombstones(): void {
     const { tombstones } = this.#parts.space
@@ -89,7 +89,7 @@ export class MeshAntiEntropy {
     tombstones.purgeMarks.advance(tombstones.isCrowded, this.#hasCaughtUp)
   }
 
-  /** Does this copy include every write that was confirmed before that time? */
+  /** Whether this copy includes every write committed before `sinceMs`. */
   readonly #hasCaughtUp = (slot: number, sinceMs: number): boolean => {
     const { followsPrimary, past, recovery, roles } = this.#parts
     if (roles.roles[slot] === SERVING) return true

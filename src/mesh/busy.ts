@@ -1,14 +1,16 @@
 /**
- * Mesh busy [Machine]: distinguishes a node whose event loop is blocked by a long command from a dead one. As in Redis,
- * clients then wait and get no error.
+ * Distinguishes a node whose event loop is blocked by a long command from a dead one, so that clients wait instead of
+ * getting an error, as in Redis.
  *
- *   event loop -> beats -> thread -> busy notices -> peers: they neither suspect the node nor close its link,
- *                                                    and requests that wait for it use a clock that stands still
+ *   event loop -> heartbeats -> watchdog thread -> busy notices -> peers
  *
- * A long script stops the ticks, but not the event loop. So the loop itself notifies the peers that the thread leaves out: those in
- * the same process, and all peers behind a transport of the program. A thread that is started only then may come too late.
+ * Peers that receive busy notices neither suspect the node nor close its link, and they pause the deadlines of requests
+ * waiting for it.
  *
- * After `busy-timeout` the notices end, and peers treat the node like any other silent node.
+ * A long script stops the ticks but not the event loop, so the loop itself notifies the peers that the thread skips:
+ * those in the same process and those behind a custom transport. Starting a thread at that point could be too late.
+ *
+ * After `busy-timeout` the notices stop, and peers treat the node like any other unresponsive node.
  */
 import { isGone } from '../../gossip/index.ts'
 import type { Clock } from '../scheduling/clock.ts'
@@ -27,12 +29,12 @@ import type { MeshParts } from './parts.ts'
 
 /** The thread that sends busy notices while the event loop of this node is blocked. */
 export interface BusyPort {
-  /** The event loop runs, and will run again after `nextMs` at the latest. */
+  /** Signals that the event loop is running and will run again within `nextMs`. */
   beat(nextMs: number): void
   /** How long the thread has been awake since the last beat. Time in which the whole process was stopped does not count. */
   awakeMs(): number
   configure(plan: BusyPlan): void
-  /** False: the thread leaves this peer out. */
+  /** Whether the thread sends notices to this peer. */
   notifies(address: string): boolean
 }
 
@@ -47,12 +49,12 @@ export class MeshBusy {
   readonly #parts: MeshBusyParts
   readonly #speaker: BusyPort
   readonly #isEdge: boolean
-  /** Unlike the timers of `parts.clock`, these run during a long script. */
+  /** Unlike the timers of `deps.clock`, these run during a long script. */
   readonly #after: Clock['after']
   #plan: BusyPlan = { peers: [], birth: 0, limitMs: 0 }
-  /** How long the peers were notified between the last two ticks. */
+  /** How long busy notices were being sent between the last two ticks. */
   #awakeMs = 0
-  /** How long the event loop has notified them since the last tick. */
+  /** How long the event loop itself has been sending them since the last tick. */
   #notifiedMs = 0
   #isNoticeDue = false
 
@@ -72,7 +74,7 @@ export class MeshBusy {
     })
   }
 
-  /** False: the datagram is no busy notice. */
+  /** Returns false if the datagram is not a busy notice. */
   onDatagram(bytes: Uint8Array): boolean {
     const notice = decodeBusyNotice(bytes)
     if (notice !== undefined) this.#onNotice(notice)
@@ -113,7 +115,7 @@ export class MeshBusy {
     })
   }
 
-  /** True if the peers were told during this pause that this node lives. */
+  /** Whether busy notices were sent for at least half of this pause. */
   wasSpokenFor(pauseMs: number): boolean {
     return Math.max(this.#awakeMs, this.#notifiedMs, this.#speaker.awakeMs()) >= pauseMs / 2
   }

@@ -1,6 +1,6 @@
 /**
- * Mesh catalogs [Machine]: keeps all catalogs of this node (scripting/catalog.ts) equal to those of its peers, and tells whether a
- * majority has a change. A part that has a catalog adds it in its constructor, with a verb of its own.
+ * Keeps this node's catalogs (scripting/catalog.ts) in sync with its peers, and reports whether a change has reached a
+ * majority. Each component registers its catalog in its constructor, with its own verb.
  */
 
 import { CatalogSync, type CatalogSyncPorts } from '../replication/catalog-sync.ts'
@@ -18,25 +18,25 @@ export interface ChangeRequest {
   readonly name: string
   /** False inside a transaction, where a reply cannot wait for other nodes. */
   readonly mayWait: boolean
-  /** The change waits for this as it does for a majority. */
+  /** An extra precondition that the change waits for, along with the majority. */
   isReady?(): boolean
 }
 
 /** Changes the catalog of this node. Returns the entries and the reply, or only an error reply. */
 type MakeChange = () => { readonly entries: readonly CatalogEntry[]; readonly reply: Buffer } | Buffer
 
-/** A request waits for a majority as long as one for a key does: the node may have just started. */
+/** Wait for a majority as long as a key request would, because the node may have just started. */
 const [WAIT_MS, LOOK_MS] = [3000, 100]
 
-/** All scripts together may be longer than a frame of an edge node may be (edge/edge-policy.ts). */
+/** The whole script catalog may exceed the frame limit for edge nodes (edge/edge-policy.ts). */
 const EDGE_FRAME_BYTES = 2 ** 20
-/** How far the version of a node with only an edge key may be ahead of the mesh time, which it gets from the data nodes. */
+/** How far versions from a node with only an edge key may be ahead of the mesh time, which it gets from the data nodes. */
 const EDGE_LEAD_MS_MAX = 120_000
 
 export class MeshCatalogs {
   readonly #parts: MeshParts
   readonly #syncs = new Map<Catalog, CatalogSync>()
-  /** The data nodes. */
+  /** Linked data nodes. */
   readonly linked = new Set<string>()
   /** Linked edge nodes: they get every change, but no reply waits for them. */
   readonly #edges = new Set<string>()
@@ -79,8 +79,8 @@ export class MeshCatalogs {
   }
 
   /**
-   * Sends changes of this node to all peers. `done` waits for all linked data nodes and not only for a majority, because the
-   * client's next request may run at any of them. Without such peers it is called within the call.
+   * Sends local changes to all peers. `done` waits for all linked data nodes rather than just a majority, because the
+   * client's next request may run on any of them. If there are none, it is called synchronously.
    */
   share(catalog: Catalog, entries: readonly CatalogEntry[], done: (isConfirmed: boolean) => void): void {
     const sync = this.#syncs.get(catalog)!
@@ -101,7 +101,7 @@ export class MeshCatalogs {
     }
   }
 
-  /** Makes a change when a majority is in reach, and replies when the other nodes have it. */
+  /** Makes a change once a majority is reachable, and replies when the other nodes have it. */
   change({ isReady, mayWait, name, session }: ChangeRequest, catalog: Catalog, make: MakeChange): void {
     const { clock, node, settings, wake } = this.#parts
     if (settings.edgeUser !== undefined)
@@ -133,7 +133,7 @@ export class MeshCatalogs {
             `NOREPLICAS ${name} changes all nodes, and no majority of them is reachable: nothing was changed. Run hypercache status`,
           ),
         )
-      // A client that has gone may have sent a later change since.
+      // Stop if the client has disconnected: it may have sent a newer change on another connection.
       else clock.after(LOOK_MS, () => node.state.clients.get(session.id) === session && attempt())
     }
     attempt()

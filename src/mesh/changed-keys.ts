@@ -1,15 +1,16 @@
 /**
- * Changed keys [Machine]: CLIENT TRACKING in a mesh. A node with tracking clients subscribes to every primary, and gets the names of
- * all keys that change there. Which client has read which key is known only at the node of that client (session/tracking.ts).
+ * Implements CLIENT TRACKING across the mesh. A node with tracking clients subscribes to every primary and receives the
+ * names of all keys that change there. Only a client's own node knows which keys it has read (session/tracking.ts).
  *
- * THE RULE. A subscriber always has one request open, and the primary answers it when it has names. So no answer is lost unnoticed:
- * the request fails then. All of these are a gap, for which the subscriber invalidates all keys of all its clients:
- *   a request has failed; the next one begins a new subscription
- *   the first answer to a subscription: reads may have run before it
- *   the names did not fit, because the subscriber was slow
- *   a flush, or a slot has got another primary or has lost its quorum, as either side sees it
+ * Subscriptions use long polling: the subscriber always has one request pending, and the primary replies when it has
+ * names. A lost reply therefore shows up as a failed request. Each of the following is a gap, on which the subscriber
+ * invalidates all keys of all its clients:
+ * - A request failed. The next one starts a new subscription.
+ * - The first reply of a subscription arrived. Reads may have run before it.
+ * - The buffer of names overflowed because the subscriber was slow.
+ * - A flush ran, or either side saw a slot change its primary or lose its quorum.
  *
- *   answer   { u32 number of the subscriber's client that wrote, or 0 | u32 length | name }*
+ *   reply   { u32 number of the subscriber's client that wrote, or 0 | u32 length | name }*
  */
 import { CLIENTS } from '../routing/forwarding/forward-codec.ts'
 import { BriefWaits } from '../routing/pubsub/brief-waits.ts'
@@ -27,14 +28,14 @@ export interface ChangedKeysParts extends MeshParts {
   readonly observers: { readonly linkedIds: readonly string[] }
 }
 
-/** What a primary keeps for one subscriber. */
+/** A primary's state for one subscriber. */
 interface Feed {
   readonly number: number
   readonly names: ByteWriter
   hasGap: boolean
-  /** The open request. */
+  /** The pending long poll. */
   request: { readonly from: Correspondent; readonly correlation: number } | undefined
-  /** When that request came, or was answered. */
+  /** When the last request arrived or was replied to. */
   sinceMs: number
 }
 
@@ -44,10 +45,10 @@ interface Subscription {
 }
 
 export const FEED_BYTES_MAX = 2 ** 20
-/** A request without names is answered after this time, so that its deadline shows a silent primary. */
+/** An idle long poll gets an empty reply after this time, so a timeout means that the primary is unresponsive. */
 const HOLD_MS = 3000
 const DEADLINE_MS = 3 * HOLD_MS
-/** How long CLIENT TRACKING waits for a silent node. */
+/** How long CLIENT TRACKING waits for an unresponsive node. */
 const WAIT_MS = 1000
 
 export class ChangedKeys implements TrackingPeers {
@@ -57,7 +58,7 @@ export class ChangedKeys implements TrackingPeers {
   readonly #waits: BriefWaits
   readonly #feeds = new Map<string, Feed>()
   readonly #subscriptions = new Map<string, Subscription>()
-  /** Those who wait for first answers. */
+  /** `subscribe` calls that are waiting for first replies. */
   readonly #waiting = new Set<{ onEnded(peerId: string): void }>()
   #lastNumber = 0
   #lapseCount = 0
@@ -105,7 +106,10 @@ export class ChangedKeys implements TrackingPeers {
     })
   }
 
-  /** The answers of a primary keep their order, so one that is wanted at once is the last with the names of earlier writes. */
+  /**
+   * Requests an immediate reply from each primary. Replies are ordered, so once it arrives, all earlier writes have
+   * been reported.
+   */
   catchUp(done: () => void): void {
     const { pool, wake } = this.#parts
     let leftCount = this.#subscriptions.size
@@ -164,7 +168,7 @@ export class ChangedKeys implements TrackingPeers {
     this.#tracking.setSubscribed(this.#feeds.size > 0)
   }
 
-  /** Called at the end of each round, after the batches were sent. */
+  /** Called at the end of each event loop iteration, after the batches are sent. */
   flush(): void {
     if (!this.#tracking.isOn) return
     this.#tracking.flush()
@@ -248,7 +252,7 @@ export class ChangedKeys implements TrackingPeers {
     while (!input.isAtEnd) {
       const number = input.u32()
       input.sized()
-      // The newest client with that number: an older one must not miss a write because of NOLOOP.
+      // Pick the newest client with that number, so that an older one does not miss a write because of NOLOOP.
       const id = clients.latestId - ((((clients.latestId - number) % CLIENTS) + CLIENTS) % CLIENTS)
       const writer = (number !== 0 && clients.get(id)) || null
       this.#tracking.onChanged(input.bytes.toString('latin1', input.start, input.stop), writer, true)

@@ -1,14 +1,15 @@
 /**
- * Clock reports: each data node tells its peers its wall time, its mesh time, and the slots for which it is the acting primary.
- * A report is sent when a link comes up, when the wall clock has stepped or the slots have changed, and every ten seconds.
- * The receiver uses it for three things (docs/inside/clocks.md):
+ * Exchanges clock reports. Each data node sends its peers its wall time, its mesh time, and the slots for which it is
+ * the acting primary. A report is sent when a link comes up, when the wall clock steps or the slots change, and every
+ * ten seconds. The receiver uses it for three things (docs/inside/clocks.md):
  *
- *   mesh time   it never lags behind that of a peer (mesh-time.ts)
- *   expiry      a replica removes expired keys by the clock of their acting primary, and not at all while it knows of none
- *   skew        a wall clock that differs from the others is logged, and shown in the health status and in a metric
+ * - Mesh time never lags behind a peer's (mesh-time.ts).
+ * - A replica expires keys by their acting primary's clock, and not at all while it knows of no acting primary.
+ * - A wall clock that differs from the others is logged, and shown in the health status and a metric.
  *
- * A report is late by the latency of the link, so the estimate of a peer's clock is never ahead of that clock. A lead of the peer
- * is therefore certain, and a lag is not. So each report also carries the lead that its sender has measured of the receiver.
+ * Reports are delayed by link latency, so the estimate of a peer's clock is a lower bound. A peer that appears ahead
+ * really is, but one that appears behind may not be. So each report also carries the receiver's lead as measured by the
+ * sender.
  *
  *   body: { u16 first slot | u16 end slot }*
  */
@@ -29,7 +30,7 @@ export interface ClockReportsParts extends MeshParts {
 }
 
 const REPORT_INTERVAL_MS = 10_000
-/** Clocks that differ by less count as equal, and a smaller step is not reported at once. */
+/** Clocks within this tolerance count as equal, and smaller steps do not trigger a report. */
 const TOLERANCE_MS = 100
 /** A replica uses this time while it knows of no acting primary: nothing expires. */
 const NO_TIME = Number.NEGATIVE_INFINITY
@@ -48,7 +49,7 @@ export class ClockReports implements ExpiryClock {
   skewMs = 0
   readonly #parts: ClockReportsParts
   readonly #peers = new Map<string, PeerClock>()
-  /** By linked node: the lead of its clock that the last report to it has named. Undefined: a report is due. */
+  /** Each linked node's clock lead, as last reported to it. Undefined if a report is due. */
   readonly #reportedLeads = new Map<string, number | undefined>()
   /** The wall time minus the monotonic time, as last reported. */
   #offsetMs: number
@@ -71,7 +72,10 @@ export class ClockReports implements ExpiryClock {
     this.#peers.delete(peerId)
   }
 
-  /** Called before effects leave: a replica must hear of a step before it gets keys whose expiry was set after the step. */
+  /**
+   * Called before sending effects: a replica must learn of a clock step before it receives expiry times set after the
+   * step.
+   */
   reportStep(): void {
     const { clock, eventLog } = this.#parts
     const offsetMs = clock.wallMs() - clock.monotonicMs()
@@ -129,7 +133,7 @@ export class ClockReports implements ExpiryClock {
     return latestMs
   }
 
-  /** False for a primary that may have been replaced: it hears no quorum, or has just been paused. */
+  /** False for a primary that may have been replaced, because it has lost contact with a quorum or was just paused. */
   #isActing(slot: number): boolean {
     const { roles } = this.#parts
     return !roles.isLapsed(slot) && (roles.peersOf(slot).length === 0 || !this.#wasPaused())
@@ -188,7 +192,7 @@ export class ClockReports implements ExpiryClock {
 
   // Skew
 
-  /** The peer's wall clock is ahead of this node's by at least so much; 0 if it is not known to be ahead. */
+  /** A lower bound on how far the peer's wall clock is ahead of this node's, or 0 if it is not known to be ahead. */
   #leadOf(peerId: string): number {
     const peer = this.#peers.get(peerId)
     return peer === undefined ? 0 : Math.max(0, Math.floor(peer.offsetMs - this.#offsetMs))

@@ -18,7 +18,7 @@
  * and uses 2gb (rule 1). B and C keep 500mb until they restart too. D joins with the new file, and uses 2gb (rule 2).
  */
 
-/** The hash of a directive that the configuration does not set. */
+/** Stands in for the hash of a directive that the configuration does not set. */
 export const UNSET = 'unset'
 
 /** What one node has configured for a directive that has an override. */
@@ -36,11 +36,11 @@ export interface ConfigRecord {
 export interface ConfiguredValue {
   readonly hash: string
   readonly equalsOverride: boolean
-  /** This process had already joined its mesh when it first heard of the override. */
+  /** This process had already joined its mesh when it first received the override. */
   readonly predatesOverride: boolean
 }
 
-/** `own` and `all`: the stored records for this directive, also those of older overrides. */
+/** `own` and `all` are the stored records for this directive, including those for older overrides. */
 export function nextRecord(
   version: number,
   { equalsOverride, hash, predatesOverride: isRunningLonger }: ConfiguredValue,
@@ -75,7 +75,7 @@ export function encodeRecord({
   return `${version} ${replaced} ${latest} ${predatesOverride ? 'predates' : 'follows'}`
 }
 
-/** Undefined: the text is no record. */
+/** Returns undefined if the text is malformed. */
 export function decodeRecord(text: string): ConfigRecord | undefined {
   const [, version, replaced, latest, state] =
     /^(\d{1,16}) (\w{1,32}) (\w{1,32}) (ignores|follows|predates)$/.exec(text) ?? []

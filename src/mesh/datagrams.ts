@@ -1,13 +1,13 @@
 /**
- * Mesh datagrams [Machine]: with which key the datagrams of this node are sealed and opened (transport/sealed-datagram.ts).
+ * Selects the keys that encrypt and decrypt this node's datagrams (transport/sealed-datagram.ts).
  *
- *   a secret          its first key seals, and all its keys open
- *   tls-cluster yes   each process draws a key and sends it over its links. Peers seal with the key of the receiver. Until they
- *                     have that key, their gossip travels over the link.
- *   neither           datagrams are plain
+ * - With a mesh secret, its first key encrypts and any of its keys decrypts.
+ * - With `tls-cluster yes`, each process generates a random key and sends it over its links. Peers encrypt with the
+ *   receiver's key, and tunnel their gossip over the link until they have it.
+ * - With neither, datagrams are plaintext.
  *
- * Gossip has a seal of its own inside, which binds a packet to its receiver and refuses replays. But its header is in the clear,
- * and names the sender.
+ * Gossip has its own inner encryption layer, which binds a packet to its receiver and refuses replays. But that layer's
+ * header is in the clear and identifies the sender.
  */
 import { Buffer } from 'node:buffer'
 import type { Address, GossipPorts } from '../../gossip/index.ts'
@@ -35,7 +35,7 @@ const KEY_BYTES = 32
 export class MeshDatagrams {
   readonly #parts: DatagramsParts
   readonly #ports: Ports
-  /** The keys that open. */
+  /** Decryption keys. */
   #keys: readonly Uint8Array[]
   /** With tls-cluster: the keys of the linked peers, by id. */
   readonly #peerKeys: Map<string, Uint8Array> | undefined
@@ -59,7 +59,10 @@ export class MeshDatagrams {
     })
   }
 
-  /** For the inner seal. With certificates alone it needs no secret key: it is there to refuse replays. */
+  /**
+   * Keys for gossip's inner layer. With certificates alone, an all-zero key suffices, since the layer only has to
+   * refuse replays.
+   */
   get gossipKeys(): Uint8Array[] {
     const keys = this.#derived('gossip')
     return keys.length === 0 && this.#peerKeys !== undefined ? [new Uint8Array(KEY_BYTES)] : keys
@@ -69,7 +72,7 @@ export class MeshDatagrams {
     return this.#keys.length > 0
   }
 
-  /** Undefined: datagrams are plain, or the peer has not sent its key yet. */
+  /** Returns undefined if datagrams are plaintext or the peer has not sent its key yet. */
   keyFor(peerId: string | undefined): Uint8Array | undefined {
     return this.#peerKeys === undefined ? this.#keys[0] : this.#peerKeys.get(peerId ?? '')
   }
@@ -87,7 +90,7 @@ export class MeshDatagrams {
     wake()
   }
 
-  /** The content of a datagram. Undefined: it was dropped, and counted. */
+  /** Decrypts a datagram. If it is invalid, counts it as dropped and returns undefined. */
   open(bytes: Uint8Array): Uint8Array | undefined {
     const isSealed = isSealedDatagram(bytes)
     const content = this.areSealed || isSealed ? openDatagram(bytes, this.#keys) : bytes

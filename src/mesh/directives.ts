@@ -1,10 +1,10 @@
 /**
- * Mesh directives [Machine]: makes CONFIG SET change all nodes. The values are a catalog, so each node gets them on every new link
- * before any data, and the last change of a directive wins everywhere. The catalog holds only what CONFIG SET has changed: for
- * the other directives each node follows its own configuration. So does a node whose configuration has changed since
- * (config-precedence.ts). The catalog has two kinds of entries:
+ * Replicates CONFIG SET to all nodes. The values are stored in a catalog, so they are synced on every new link before
+ * any data, and the last writer wins. The catalog holds only directives changed by CONFIG SET. A node uses its own
+ * configuration for the others, and for any that were reconfigured since (config-precedence.ts). There are two kinds of
+ * entries:
  *
- *   DIRECTIVE           the value of CONFIG SET: the override
+ *   DIRECTIVE           the CONFIG SET value (the override)
  *   DIRECTIVE NODE-ID   the record of what that node has configured
  */
 
@@ -40,14 +40,14 @@ const MEMBERSHIP_TIMES = [
   'cross-dc-acceptable-pause',
 ] as const
 
-/** For each directive, the records of so many nodes that are no longer members are kept. They may return. */
+/** Number of former members' records kept per directive, in case they return. */
 export const FORMER_RECORDS_MAX = 64
 
 export class MeshDirectives implements DirectivePeers {
   readonly #parts: DirectivesParts
   readonly catalog = new Catalog({ onChanged() {} })
   readonly #meshPassword: string
-  /** By directive: the last configured value that was hashed. The hash of a secret is slow. */
+  /** Caches the hash of each directive's configured value, because hashing a secret is slow. */
   readonly #hashes = new Map<Directive, { readonly text: string; readonly hash: string }>()
   #hasUnsavedRecords = false
   /** By directive: the version of the override that this process found when it joined its mesh. */
@@ -86,7 +86,7 @@ export class MeshDirectives implements DirectivePeers {
 
   onRewrite(): void {
     const { members, node } = this.#parts
-    // A node that is alone has nobody to be locked out from, so its next start closes the bus port with the new password.
+    // A node without peers cannot lock itself out, so after its next start the new password also protects the bus port.
     if (members.hasOthers) node.state.config.keepMeshPassword(this.#meshPassword)
   }
 
@@ -100,7 +100,7 @@ export class MeshDirectives implements DirectivePeers {
     if (this.#hasUnsavedRecords && this.#parts.node.state.users.isKnown) this.adopt()
   }
 
-  /** Takes all entries each time, so that a value that had to wait for another one is taken with it. */
+  /** Applies all overrides every time, so a value that depends on another is applied once both have arrived. */
   adopt(cause = 'directives changed by CONFIG SET on another node'): void {
     const { config, log } = this.#parts.node.state
     const texts = new Map<Directive, string>()
@@ -155,7 +155,7 @@ export class MeshDirectives implements DirectivePeers {
     return record
   }
 
-  /** `others`: the stored records for the same directive. */
+  /** `others` are the stored records for the same directive. */
   #save(name: string, record: ConfigRecord, others: readonly CatalogEntry[]): void {
     const { catalogs, clock, members } = this.#parts
     const former = others.filter((entry) => !members.isMember(entry.name.split(' ')[1]!))
@@ -181,7 +181,7 @@ export class MeshDirectives implements DirectivePeers {
       this.#parts.users.share(users.followRequirepass(clock.wallMs()))
   }
 
-  /** Records are stored on disks, so a secret gets a hash that is as slow to guess as the key of the mesh. */
+  /** Records are persisted, so secrets use the same key stretching as the mesh key. */
   #hashOf(row: Directive): string {
     const { config } = this.#parts.node.state
     const text = config.configured(row)
@@ -201,7 +201,7 @@ function isRecord({ name }: CatalogEntry): boolean {
   return name.includes(' ')
 }
 
-/** Undefined: the entry is not about a directive of the mesh. */
+/** Returns undefined if the entry does not name a mesh-wide directive. */
 function rowOf(entry: CatalogEntry): Directive | undefined {
   const [name] = entry.name.split(' ')
   const [row] = meshRowsOf([name!])

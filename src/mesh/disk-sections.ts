@@ -1,8 +1,8 @@
 /**
- * Disk sections [Table]: the state of replication that a member keeps in its log, beside its keys (disk/operations.ts).
+ * The replication state that a member persists in its log alongside its keys (disk/operations.ts).
  *
- * Not kept: to whom slots are promised, hints, and which copies are complete. A node that restarts is an owner with incomplete
- * copies, with a disk or without, and slot recovery tells it the rest.
+ * Per-slot promises, hints and copy completeness are not persisted. With or without a disk, a restarted node treats its
+ * copies as incomplete and learns the rest through slot recovery.
  */
 import type { Section } from '../disk/operations.ts'
 import { hasJointTail } from '../placement/epoch.ts'
@@ -16,8 +16,8 @@ import type { Keyspace } from '../store/keyspace.ts'
 import type { MeshParts } from './parts.ts'
 
 /**
- * The highest term that this node has promised, the placement epoch, and the version of the order of the databases. After a restart
- * of all nodes, no primary may serve under a term that was in use before: an unconfirmed write of that time could beat its writes.
+ * The highest term that this node has promised, the placement epoch, and the version of the database order. Terms must
+ * not be reused after a full restart, or an old uncommitted write could win over the new primary's writes.
  */
 export function termsSection({ pool, replication, routing }: MeshParts): Section {
   const { atomic, claims, placementSwitch } = replication
@@ -65,8 +65,9 @@ export function termsSection({ pool, replication, routing }: MeshParts): Section
 type StoredTail = Pick<Tail, 'term' | 'committed' | 'last'>
 
 /**
- * Without its tails, a node would take half of an uncommitted transaction for ordinary keys (docs/inside/atomic-writes.md). Their
- * keys are not stored: they are those of the tail's term with a version after `committed`, up to `last`.
+ * Persists the tails, without which a node would mistake part of an uncommitted transaction for committed keys
+ * (docs/inside/atomic-writes.md). A tail's keys are not listed: they are those with its term and a version in
+ * (`committed`, `last`].
  *
  *   { u16 scope | u32 served term | f64 last; 0: no tail | f64 committed }*
  */
@@ -109,7 +110,7 @@ export function tailsSection({ marker, tails }: AtomicWrites, space: Keyspace): 
   }
 }
 
-/** One effect for each key of the tail. A tail reads only their names and versions. */
+/** Builds a placeholder effect for each key in the tail, which needs only their names and versions. */
 function writesOf(space: Keyspace, slots: Iterable<number>, { committed, last, term }: StoredTail) {
   const { index, tombstones } = space
   const out = new ByteWriter()

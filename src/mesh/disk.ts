@@ -1,10 +1,10 @@
 /**
- * Mesh disk [Machine]: what a disk changes for a member. It keeps the roll in the manifest (roll-call.ts), and holds back the frames
- * that tell a peer of something which is not synced yet.
+ * Integrates persistence with the mesh. Maintains the roster in the manifest (roll-call.ts), and holds back frames that
+ * depend on state which is not synced yet.
  *
- * Such a frame waits in its link, and the frames behind it too: for the protocols that is only a slow network. Effects do not wait,
- * so that all owners sync side by side. Acknowledgements wait apart from the link (effect-frames.ts), and so does the primary's own
- * vote for a batch (batch.ts).
+ * A held frame also blocks the later frames on its link, which to the protocols looks like a slow network. Effects are
+ * not held, so that all owners sync in parallel. Acknowledgments wait outside the link (effect-frames.ts), as does the
+ * primary's own vote for a batch (batch.ts).
  */
 import { type MeshState, NO_MESH_ID } from '../../gossip/index.ts'
 import type { Disk } from '../disk/disk.ts'
@@ -29,15 +29,15 @@ export interface MeshDiskParts extends MeshParts {
   readonly directives: { readonly catalog: Catalog; adopt(cause: string): void }
 }
 
-/** How long a node that has moved tries to reach its former address. */
+/** How long a node whose address has changed probes its previous address. */
 const [PROBE_MS, PROBE_LOOK_MS] = [1000, 20]
 
 export class MeshDisk implements OutputGate {
   readonly disk: Disk
   readonly #parts: MeshDiskParts
-  /** This node has been a member since it started. */
+  /** Whether this node has joined the mesh since it started. */
   #hasJoined = false
-  /** What the roll was made from last. */
+  /** The inputs from which the roster was last built. */
   #seen: readonly unknown[] = []
   #isShrinking = false
   /** Until this record is synced, all frames wait. */
@@ -83,14 +83,20 @@ export class MeshDisk implements OutputGate {
     return this.disk.log.syncing
   }
 
-  /** Without a router, no barrier holds the replies to forwarded requests. During a long script no record can end. */
+  /**
+   * Returns the LSN that a frame must wait for. Without a router there is no reply barrier for forwarded requests, so
+   * all frames wait. During a long script no record can be closed, so none do.
+   */
   ticketFor(waitsForDisk: boolean): number {
     const { pause, router } = this.#parts.node.state
     if (pause.isOn) return 0
     return waitsForDisk || router === null ? this.disk.log.requestSync() : this.#recoveredTicket
   }
 
-  /** This primary has counted its own copy of what it has pulled. No reply may build on that before it is synced. */
+  /**
+   * Slot recovery counted this primary's own copy of the pulled keys toward the quorum, so replies must wait until that
+   * copy is synced.
+   */
   onRecovered(): void {
     this.#recoveredTicket = this.disk.log.requestSync()
   }
@@ -104,7 +110,7 @@ export class MeshDisk implements OutputGate {
     return this.#roll?.holders ?? []
   }
 
-  /** Loads the disk. Until `done`, no peer gets a link. */
+  /** Loads the disk. Peer links are refused until `done` is called. */
   load(done: () => void): void {
     const { busAddress: address, node, pool, settings, tombstones } = this.#parts
     const { hasTombstones, owner: former } = this.disk.manifest.current ?? {}
@@ -120,7 +126,7 @@ export class MeshDisk implements OutputGate {
     else this.#unlessRunningAt(former.address, load)
   }
 
-  /** A copy of a disk has the id of its original, and would push that node out of the mesh. */
+  /** Detects a cloned disk, which has the original node's id and would push that node out of the mesh. */
   #unlessRunningAt(address: string, run: () => void): void {
     const { clock, pool } = this.#parts
     const link = pool.probe(address)
@@ -141,7 +147,7 @@ export class MeshDisk implements OutputGate {
     const { eventLog, membership, node } = this.#parts
     const roll = this.#roll
     if (roll === null) {
-      // The node has ended before its first mesh was on the disk, so it has confirmed none of these keys.
+      // The node stopped before its first roster was saved, so it has acknowledged none of these keys.
       if (node.space.keyCount.some((count) => count > 0)) node.space.reset()
       return
     }
@@ -149,12 +155,12 @@ export class MeshDisk implements OutputGate {
     membership.restore(roll, rememberedOf(roll.settings, roll.ended))
   }
 
-  /** Gossip has started. */
+  /** Called once gossip has started. */
   onStarted(): void {
     if (this.#roll !== null) this.#parts.rollCall.begin()
   }
 
-  /** Call it whenever members may have changed, and before slot recovery hears of that. */
+  /** Must be called whenever the members may have changed, before slot recovery is notified. */
   look(): void {
     const { members, membership, node, rollCall, settings } = this.#parts
     const { agreement } = membership.life
@@ -195,7 +201,7 @@ export class MeshDisk implements OutputGate {
     manifest.save({ roll, hasTombstones }, log.hold())
   }
 
-  /** Rule 3 of the roll call. */
+  /** Implements rule 3 of cold-start recovery (roll-call.ts). */
   #onJoined(otherIds: readonly string[]): void {
     const { membership, replication, rollCall, settings } = this.#parts
     this.#hasJoined = true
@@ -235,7 +241,10 @@ export class MeshDisk implements OutputGate {
     })
   }
 
-  /** An operator has given up the data of this node. False: the roll call does not wait for it. */
+  /**
+   * Called when an operator abandons the data of node `id`. Returns false if cold-start recovery does not depend on
+   * that node.
+   */
   #release(id: string): boolean {
     const { clock, meshTime, rollCall } = this.#parts
     const holder = [...rollCall.holders, ...(this.#roll?.holders ?? [])].find((one) => one.id === id)
@@ -259,7 +268,7 @@ export class MeshDisk implements OutputGate {
     if (roll !== null) this.disk.manifest.save({ roll: { ...roll, ...changeOf(roll) } }, () => {})
   }
 
-  /** The keys of the former mesh are removed. A start without a roll drops any that are still on the disk. */
+  /** The previous mesh's keys are being dropped. Clearing the roster makes a restart drop any that remain on disk. */
   onMeshChanged(): void {
     const { membership, rollCall } = this.#parts
     this.#hasJoined = false

@@ -1,6 +1,6 @@
 /**
- * Mesh event log [Machine]: reports mesh events to the operator, in the log and by MESH EVENTS. It collects what this node
- * sees; log/member-messages.ts decides what is news. While nothing happens it costs nothing.
+ * Reports mesh events in the log and through MESH EVENTS. It builds this node's view of the mesh, and
+ * log/member-messages.ts decides which changes to report. It does no work while the mesh is stable.
  */
 
 import { type GossipEvent, meshIdText, NO_MESH_ID } from '../../gossip/index.ts'
@@ -25,23 +25,23 @@ export interface EventLogParts extends MeshParts {
 }
 
 const EVENTS_MAX = 256
-/** Interval of checks while a change waits to be reported. */
+/** Poll interval while a change is waiting to be reported. */
 const LOOK_MS = 250
-/** A busy machine is reported at most once in this time. */
+/** Minimum interval between reports of a busy event loop. */
 const BUSY_MS = 60_000
 /** Events that only an operator can fix. */
 const WARNINGS: ReadonlySet<string> = new Set(['id_conflict', 'key_worn'])
 const JOINING: ReadonlySet<string> = new Set(['joining', 'weakly-up'])
 
 export class MeshEventLog implements OperatorLog {
-  /** Datagrams from machines that may not connect. */
+  /** Datagrams dropped because their host is not allowed to connect. */
   strangersCount = 0
   readonly names: NodeNames
   readonly memberMessages: MemberMessages = new MemberMessages(this)
   readonly #dropped = new DroppedPackets(this)
   readonly #mesh: EventLogParts
   readonly #events: MeshEvent[] = []
-  /** By id, the members that this node decided to remove, and the decider: this node's split-brain resolver, or an operator. */
+  /** Members whose removal was decided on this node, mapped to who decided: the split-brain resolver or an operator. */
   readonly #givenUpHere = new Map<string, string>()
   #factor: number | undefined
   #hasMode = false
@@ -77,7 +77,7 @@ export class MeshEventLog implements OperatorLog {
     this.report('warning', 'other-settings', sentences.otherSettings(name, directives), fields)
   }
 
-  /** The mesh has this replication factor. */
+  /** Called with the mesh's replication factor. */
   onFactor(factor: number): void {
     const former = this.#factor
     const own = this.#mesh.settings.replicationFactor
@@ -88,7 +88,7 @@ export class MeshEventLog implements OperatorLog {
     this.report(former === undefined ? 'warning' : 'notice', 'replication-factor', sentence, { factor })
   }
 
-  /** The mesh has this placement mode. Only the first one is compared with the directive. */
+  /** Called with the mesh's placement mode. Only the first value is compared with the local directive. */
   onMode(mode: string): void {
     const own = this.#mesh.settings.placement
     if (this.#hasMode) return
@@ -117,7 +117,7 @@ export class MeshEventLog implements OperatorLog {
   onTick(nowMs: number): void {
     this.#dropped.onTick(() => this.dropCounts, nowMs)
     const isDue = this.#hasNews || (nowMs - this.#lookedMs >= LOOK_MS && this.memberMessages.isWaiting)
-    // For a node that is leaving, changes of the other members are no news.
+    // A leaving node does not report changes in other members.
     if (!isDue || this.#mesh.members.decommission.state !== 'staying') return
     this.#hasNews = false
     this.#lookedMs = nowMs
@@ -130,7 +130,7 @@ export class MeshEventLog implements OperatorLog {
     return transfers.counters.keysOut + contents.counters.entries
   }
 
-  /** Logs the last line of a leaving node. `keysSentBefore`: the value of `keysSent` when it began to leave. */
+  /** Logs a leaving node's final line. `keysSentBefore` is the value of `keysSent` when it started to leave. */
   sayGoodbye(keysSentBefore: number): void {
     const slots = this.#mesh.members.decommission.abandonedCount
     const keys = this.keysSent - keysSentBefore
@@ -166,7 +166,7 @@ export class MeshEventLog implements OperatorLog {
       this.report('notice', 'mesh-founded', sentences.founded(fields.mesh), fields)
   }
 
-  /** A forgotten member is removed at once. So is an exiting member that is dead, as if it had handed over its keys. */
+  /** Detects forced removals that skip the `down` status: a forgotten member, or an exiting member that died. */
   #wasNotDowned({ member, previous }: { member: { id: string }; previous: string }): boolean {
     if (previous !== 'down' && this.#givenUpHere.get(member.id) === 'an operator') return true
     return previous === 'exiting' && this.#mesh.membership.life.swim.get(member.id)?.liveness === 'dead'
@@ -206,7 +206,7 @@ export class MeshEventLog implements OperatorLog {
       if (id === settings.id || status === 'down' || JOINING.has(status)) continue
       others.push({ id, birth, name: this.names.of(id), state: this.#stateOf(id, status) })
     }
-    // A restarted node is no member for a moment, but nobody has removed it: report it as joining.
+    // A restarted node is briefly not a member although it was not removed, so report it as joining.
     for (const { id, record } of peerStatuses.all()) {
       const status = members.get(id)?.status ?? 'down'
       const isJoining = (status === 'down' || JOINING.has(status)) && peerStatuses.mayHold(id)
@@ -223,7 +223,7 @@ export class MeshEventLog implements OperatorLog {
     return peerStatuses.mayBePrimary(id) && !replication.hints.isBehind(id) ? 'ready' : 'catching-up'
   }
 
-  /** Slots without a quorum of owners in reach, whichever node is their primary: all nodes count them the same way. */
+  /** Counts the slots without a reachable quorum of owners. This ignores primaries, so all nodes count the same way. */
   #lostKeys(): Pick<MemberView, 'lostShare' | 'missingCount'> {
     const { peerStatuses, roles } = this.#mesh
     const counts = this.#countSlots(roles.lists)
@@ -250,7 +250,7 @@ export class MeshEventLog implements OperatorLog {
     return counts
   }
 
-  /** Names of the present primaries of the slots for which these nodes rank first. */
+  /** Names of the current primaries of the slots for which these nodes rank first. */
   #serversFor(ids: readonly string[]): string[] {
     const { primaries, table } = this.#mesh.roles
     const { copies, members, owners } = table
@@ -289,8 +289,8 @@ const OF_MEMBERS: Readonly<Record<string, string>> = {
 }
 
 /**
- * A sentence with node names for each gossip event, for MESH EVENTS and the log at level verbose. Undefined: operators need not
- * see this event.
+ * Describes a gossip event for MESH EVENTS and the verbose log. Returns undefined for events that operators need not
+ * see.
  */
 function gossipText(event: GossipEvent, names: NodeNames): string | undefined {
   if ('member' in event) return `${names.of(event.member.id)} ${OF_MEMBERS[event.type]}`

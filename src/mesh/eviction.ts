@@ -1,10 +1,11 @@
 /**
- * Mesh eviction [Machine]: frees memory on a node that is filled by keys of other primaries.
+ * Frees memory on a node that is filled with replicas of other primaries' keys.
  *
- *   above maxmemory      candidates are sampled among all keys here (store/eviction/eviction.ts); if another node is the primary
- *                        of a key, that primary is asked to free as much, in small pieces, until there is room
- *   nothing can go       peers are told that this node is full: a primary then refuses writes that would grow this node, as a
- *                        replica that cannot store a write would leave the write unconfirmed. The same holds for a full disk
+ * Above maxmemory, candidates are sampled from all local keys (store/eviction/eviction.ts). If a candidate has another
+ * primary, that node is asked to evict the same number of bytes, in small batches, until usage is below the limit.
+ *
+ * If nothing can be evicted, or the disk is full, peers are notified. Primaries then refuse writes that would grow this
+ * node, because a replica that cannot store a write would leave it uncommitted.
  */
 import type { MeshContext } from '../replication/ownership/context.ts'
 import type { Eviction, EvictionElsewhere } from '../store/eviction/eviction.ts'
@@ -12,16 +13,16 @@ import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { nothing } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 
-/** Several owners may ask a primary for the same room at once. Small pieces limit how much it evicts for nothing. */
+/** Several owners may ask a primary to free the same memory concurrently. Small batches limit over-eviction. */
 const PIECE_BYTES_MIN = 65_536
 const PIECE_BYTES_MAX = 2 ** 20
 const PIECE_SHARE = 1 / 128
 const DEADLINE_MS = 1000
-/** Pause before a primary that evicted nothing, or did not reply, is asked again. */
+/** Delay before retrying a primary that evicted nothing or did not reply. */
 const RETRY_MS = 100
 
 interface Debt {
-  /** Bytes still to be requested, and bytes in the request under way. */
+  /** Bytes still to be requested, and bytes in the in-flight request. */
   dueBytes: number
   pendingBytes: number
   retryAtMs: number
@@ -33,9 +34,9 @@ export class MeshEviction implements EvictionElsewhere {
   readonly #eviction: Eviction
   readonly #parts: MeshContext
   readonly #debts = new Map<string, Debt>()
-  /** Peers that have reported to be full, and whether it is their disk. */
+  /** Peers that have reported being full. The value is true if their disk is full. */
   readonly #full = new Map<string, boolean>()
-  /** All of them are told: a peer may become an owner later, or be one again. */
+  /** All linked peers are notified, because any of them may become an owner later. */
   readonly #linked = new Set<string>()
   #isFull = false
   #isDiskFull = false
@@ -96,21 +97,21 @@ export class MeshEviction implements EvictionElsewhere {
     if (disk !== null) disk.isPeerFull = [...this.#full.values()].includes(true)
   }
 
-  /** The peer was evicted for good. A request to it has failed before. */
+  /** Called when the peer is permanently removed. Any request to it has already failed. */
   forget(peerId: string): void {
     const debt = this.#debts.get(peerId)
     if (debt !== undefined) this.#drop(debt)
     this.#debts.delete(peerId)
   }
 
-  /** Called at the end of each round of the event loop. */
+  /** Called at the end of each event loop iteration. */
   flush(): void {
     const eviction = this.#eviction
     const isOver = eviction.isOverLimit()
     this.#setFull(isOver && !eviction.makeRoom())
     if (this.awaitedBytes === 0) return
     for (const [id, debt] of this.#debts) {
-      // There is room again: drop what was not requested yet.
+      // Back below the limit, so cancel what has not been requested yet.
       if (!isOver) this.#drop(debt)
       else if (debt.pendingBytes === 0 && debt.dueBytes > 0) this.#requestEviction(id, debt)
     }
@@ -124,7 +125,7 @@ export class MeshEviction implements EvictionElsewhere {
     for (const id of this.#linked) this.#notifyPeer(id)
   }
 
-  /** If the link ends, this notice is lost; `onLinkUp` repeats it. */
+  /** The notice is lost if the link drops; `onLinkUp` resends it. */
   #notifyPeer(id: string): void {
     const fields = [this.#isFull || this.#isDiskFull, this.#isDiskFull]
     this.#parts.peers.request(id, verbs.full, fields, nothing, DEADLINE_MS, () => {})
@@ -168,7 +169,7 @@ export class MeshEviction implements EvictionElsewhere {
     return debt
   }
 
-  /** 1 for each slot that the peer owns too; null: the peer owns all slots of this node. */
+  /** Returns a mask of the slots that the peer also owns, or null if it owns all of this node's slots. */
   #slotsSharedWith(id: string): Uint8Array | null {
     const { groupOf, groups } = this.#parts.roles
     // Slots that this node does not own have a group without peers.

@@ -1,17 +1,18 @@
 /**
- * The data nodes that a spread mesh with `placement auto` is expected to have. They tell a planned scale-down from a failure.
+ * Tracks the data nodes that a sharded mesh with `placement auto` is expected to have, to distinguish a planned
+ * scale-down from a failure.
  *
- * The number of members cannot: after a failed node is removed, the mesh looks as if that node had been drained. But its replacement
- * may be on its way, and returning to `together` would move the primaries twice. So the leader keeps a list:
+ * The member count is not enough: once a failed node is removed, it looks as if it had been drained. But a replacement
+ * may be coming, and returning to `together` would move the primaries twice. So the leader keeps a list:
  *
- *   a new node joins                    it is added, and takes the place of one failed node, if there is one
- *   a node leaves in good order         it is removed
- *   a node fails, or is forgotten       it stays in the list
+ *   a new node joins                 it is added, replacing one failed node if there is any
+ *   a node leaves gracefully         it is removed
+ *   a node fails or is forgotten     it stays in the list
  *
- * The list is a setting of the mesh, so it survives changes of leader, and with persistence a restart of all nodes.
+ * The list is a mesh setting, so it survives leader changes and, with persistence, a restart of all nodes.
  *
- * Example, with three copies: the list is A B C D E. E fails, and D is drained: A B C E, so the mesh stays spread. F joins: A B C F.
- * A is drained: B C F, so the mesh returns to `together`.
+ * Example with replication factor 3: the list is A B C D E. E fails and D is drained: A B C E, so the mesh stays
+ * sharded. F joins: A B C F. A is drained: B C F, so the mesh returns to `together`.
  */
 import type { MeshState } from '../../gossip/index.ts'
 import { weightOf } from './settings.ts'
@@ -23,16 +24,19 @@ export interface ExpectedNodes {
   readonly hasShrunk: boolean
 }
 
-/** A setting has at most 256 characters. The list matters only near the replication factor, so a large mesh keeps a part of it. */
+/**
+ * A setting is limited to 256 characters. The list matters only near the replication factor, so a large mesh truncates
+ * it.
+ */
 const ID_LENGTH = 6
 const IDS_MAX = 32
 
-/** The list belongs to one placement epoch, so a mesh that spreads again starts a new one. */
+/** The list is scoped to a placement epoch, so each switch to sharded mode starts a new one. */
 export function encodeExpectedNodes(epoch: number, { hasShrunk, ids }: ExpectedNodes): string {
   return `${epoch}:${hasShrunk ? 'shrunk' : 'grown'}:${ids.join(',')}`
 }
 
-/** Applies the present members to the list in `setting`. */
+/** Updates the list in `setting` from the current members. */
 export function updateExpectedNodes(
   setting: string | undefined,
   epoch: number,
@@ -44,7 +48,7 @@ export function updateExpectedNodes(
     .filter(({ roles, status }) => status === 'up' && weightOf(roles) > 0)
     .map(({ id }) => id.slice(0, ID_LENGTH))
     .sort()
-  // A node without a disk leaves and joins when it restarts. That replaces no failed node.
+  // A diskless node leaves and rejoins when it restarts, which does not count as replacing a failed node.
   const joinedCount = present.filter((id) => !former.includes(id) && !hasLeftBefore(id, state)).length
   const failed = former.filter((id) => !present.includes(id) && !hasLeft(id, state)).slice(joinedCount)
   const ids = [...present, ...failed].slice(0, IDS_MAX)

@@ -1,6 +1,6 @@
 /**
- * Mesh figures [Table]: what a mesh node counts and measures. Each figure is one row: its name in INFO and MESH INFO, its value,
- * and the metric that shows it. Words, and counters of rare intermediate steps, have no metric.
+ * Defines the stats of a mesh node. Each entry has its name in INFO and MESH INFO, its value, and the metric that
+ * exports it. String values and counters of rare internal steps have no metric.
  */
 import { metrics } from '../metrics/mesh-metrics.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
@@ -227,11 +227,11 @@ function figuresByReason(
   return Object.entries(counts).map(([reason, count]) => [`${name}_${reason}`, count, metric, reason])
 }
 
-/** For how many slots this node has promised each primary to take its effects: `name=slots`. */
+/** The number of slots that this node has promised to each primary, as `name=slots`. */
 function promisesOf({ eventLog, replication }: MeshNode): string {
   const counts = new Map<string, number>()
   const { claims } = replication
-  // Clients call INFO when they connect, and a loop over all slots takes milliseconds before it is optimised.
+  // Clients call INFO on connect, and a loop over all slots takes milliseconds until V8 optimizes it.
   const step = claims.haveOneHolder ? SLOT_COUNT : 1
   for (let slot = 0; slot < SLOT_COUNT; slot += step) {
     const holder = claims.holderOf(slot)

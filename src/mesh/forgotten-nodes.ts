@@ -1,9 +1,10 @@
 /**
- * Detects a `forget` that was run during a network split.
+ * Detects a `forget` that was run during a network partition.
  *
- * `forget` tells a mesh that lacks a quorum that a node is gone. If that node is only cut off, both sides may accept writes to the
- * same keys, and the conflict rule drops those of one side when the split ends. No protocol can prevent that, so the operator is
- * told: a forgotten node that returns with an uptime longer than the time since `forget` was running all along.
+ * `forget` lets a mesh without a quorum continue by declaring a node gone. If that node is only partitioned, both sides
+ * may accept writes to the same keys, and the conflict rule drops one side's when the partition heals. No protocol can
+ * prevent that, so the operator is warned: a forgotten node that returns with an uptime longer than the time since
+ * `forget` was running all along.
  */
 import { returnedAfterForget } from '../log/member-sentences.ts'
 import type { MeshEventLog } from './event-log.ts'
@@ -17,7 +18,7 @@ export interface ForgottenNodesParts extends MeshParts {
   readonly readiness: Pick<MeshReadiness, 'awaited'>
 }
 
-/** The limit of both lists. The oldest entries are dropped first. */
+/** Size limit of `returned` and `#forgottenMs`. The oldest entries are dropped first. */
 export const FORGOTTEN_MAX = 64
 
 export class ForgottenNodes {
@@ -32,7 +33,10 @@ export class ForgottenNodes {
     this.#parts = parts
   }
 
-  /** Call before the node is forgotten. If no key waits for it, this side has a quorum anyway, and the other side has none. */
+  /**
+   * Call before the node is forgotten. If no slot is waiting for it, this side already has the quorum, so there is no
+   * risk.
+   */
   onForget(id: string): void {
     const { clock, readiness } = this.#parts
     if (!readiness.awaited.some((node) => node.id === id && !node.isEmpty)) return

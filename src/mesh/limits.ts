@@ -1,8 +1,8 @@
 /**
- * Mesh limits [Table]: everything in a mesh node that can grow at run time, one row each: its present size, its limit, how
- * often more was refused, and what happens beyond the limit. Source of MESH LIMITS, INFO and docs/run/limits.md.
+ * Lists everything in a mesh node that can grow at run time, with its current size, its limit, how often the limit was
+ * hit, and what happens then. This is the source of MESH LIMITS, the INFO limits and docs/run/limits.md.
  *
- * A row without a limit does not exist. State that can grow and is missing here is a defect.
+ * Every entry has a limit. Growable state that is missing here is a bug.
  */
 import type { Catalog } from '../scripting/catalog.ts'
 import { REFUSED_COUNT_MAX } from '../scripting/refused-scripts.ts'
@@ -11,7 +11,7 @@ import type { Bound } from '../session/mesh-interface.ts'
 import { OPEN_SPANS_MAX } from '../tracing/spans.ts'
 import type { MeshNode } from './node.ts'
 
-/** Present size, limit, number of refusals. */
+/** Current size, limit, and number of refusals. */
 type Reading = readonly [now: number, most: number, shed: number]
 
 interface Row {
@@ -21,7 +21,6 @@ interface Row {
   read(mesh: MeshNode): Reading
 }
 
-/** The highest value of all links. */
 function worst(mesh: MeshNode, of: (link: { queuedBytes: number; waitingCount: number }) => number): number {
   return mesh.pool.describe().reduce((most, link) => Math.max(most, of(link)), 0)
 }

@@ -1,7 +1,7 @@
 /**
- * Link compression [Table + rule]: where the values lie in the frames that carry them (transport/compression.ts). A value is one
- * argument of a request, one string of a reply, or a whole entry that is a string. Whole collections are not compressed, because
- * their elements may come from different people. Neither are the pieces of a long reply, which begin anywhere.
+ * Locates the values within frames, so that each is compressed separately (transport/compression.ts). A value is one
+ * request argument, one reply string, or a full string entry. Full collections are not compressed, because their
+ * elements may come from different users. Neither are the chunks of a long reply, which start at arbitrary offsets.
  */
 
 import type { Buffer } from 'node:buffer'
@@ -25,7 +25,7 @@ type OnValue = Parameters<FindValues>[1]
 const [LINE_FEED, BULK_STRING] = [0x0a, 0x24]
 const VERBATIM_STRING = 0x3d
 
-/** Undefined: this node compresses nothing. */
+/** Returns undefined if compression is off. */
 export function linkCompression(
   { compression, roles }: MeshSettings,
   zlib: Zlib | undefined,
@@ -54,7 +54,7 @@ function inReplies(body: Buffer, onValue: OnValue): void {
   inProtocol(body, at + 4 + 4 * body.readUInt32LE(at), onValue)
 }
 
-/** Everything in the Redis protocol is a line, except the strings that follow their length. */
+/** RESP consists of lines, except for length-prefixed strings. */
 function inProtocol(body: Buffer, from: number, onValue: OnValue): void {
   for (let at = from; at >= 0 && at < body.length; ) {
     const start = body.indexOf(LINE_FEED, at) + 1
@@ -67,7 +67,7 @@ function inProtocol(body: Buffer, from: number, onValue: OnValue): void {
   }
 }
 
-/** Ends at the first bytes that are no effect, such as the marks and snapshots of tails. */
+/** Stops at the first bytes that are not an effect, such as tail marks and tail snapshots. */
 function inEffects(body: Buffer, onValue: OnValue): void {
   for (let at = 0; at + EFFECT_HEADER_BYTES <= body.length; ) {
     const [verb, count] = [body[at]!, argumentCountAt(viewOf(body), at)]

@@ -1,5 +1,5 @@
 /**
- * Mesh links [Rule]: creates the pool of links of a node, and tells the parts of the node when a link comes up or ends.
+ * Creates a node's link pool and dispatches link up and down events to its components.
  */
 
 import { HEARD_WHILE_IDLE_MS } from '../scheduling/idle-mode.ts'
@@ -60,7 +60,7 @@ export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires, zlib: 
   })
 }
 
-/** The events of a data node. Gossip and replication never hear of the links of edge nodes. */
+/** A data node's link handlers. Gossip and replication are never notified of edge node links. */
 function linkEvents(mesh: LinkParts): PoolEvents {
   return {
     onLinkUp: (peerId, link) => {

@@ -1,9 +1,8 @@
 /**
- * Mesh members [Machine]: the members of the mesh, what this node believes of each, and the slot owners that follow:
- * membership, peer statuses and placement.
+ * Tracks mesh membership and this node's view of each peer, and derives the slot placement from them.
  *
- * Ownership follows from agreed membership, so it is equal on all nodes. The choice of the primary follows from what this
- * node itself believes of its peers.
+ * Slot ownership depends only on the agreed membership, so it is the same on all nodes. The choice of primary depends
+ * on this node's local view of its peers.
  */
 import {
   type Address,
@@ -36,11 +35,11 @@ import type { MeshReplication } from './replication.ts'
 import { dcOf, gossipLabel, type MeshSettings, priorityOf, weightOf, zoneOf } from './settings.ts'
 
 export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
-  /** External lease that decides a split, if the split-brain strategy uses one. */
+  /** External lease that picks the surviving side of a partition, if the split-brain strategy uses one. */
   readonly lease?: LeasePort | undefined
-  /** Addresses with equal results count as one place (a machine has several). Default: each address is its own place. */
+  /** Maps equivalent addresses to one value, since a machine has several. By default all addresses are distinct. */
   readonly placeOf?: (address: Address) => string
-  /** True if `host` is an address of this machine. Default: none is. */
+  /** True if `host` is an address of this machine. Defaults to false. */
   isThisMachine?(host: string): boolean
   readonly onError: OnError
 }
@@ -65,17 +64,17 @@ export interface MembersParts {
   wake(): void
   /** `canDialChanged`: the peers or their addresses have changed, not only their statuses. */
   onMembers(canDialChanged: boolean): void
-  /** The peer was evicted for good: drop all state kept for it. */
+  /** Called when a peer is permanently evicted, to drop all state kept for it. */
   onGone(id: string): void
   forgetMesh(): void
   readonly edgeLinks: { onMembers(): void }
   readonly otherMeshes: { readonly refusal: string | undefined }
 }
 
-/** Settings of the mesh: the number of copies that is in force, and the one that an operator has asked for. */
+/** Mesh-wide settings: the effective replication factor, and the target that an operator requested. */
 const [FACTOR, WANTED_FACTOR] = ['replication-factor', 'wanted-replication-factor']
 
-/** The placement that the mesh is to have, and the one with which it was founded. */
+/** Mesh-wide settings: the requested placement mode, and the mode at bootstrap. */
 export const [MODE, FOUNDING_MODE] = ['placement', 'founding-placement']
 export const RING_SIZE = 'ring-size'
 /** The placement epoch in which a mesh with `placement auto` returns to `together`. */
@@ -92,19 +91,22 @@ export class MeshMembers {
   isReady = false
   hasResigned = false
   readonly decommission: Decommission
-  /** How often this node suspected a peer or took one for dead, and how many members left or were removed. */
+  /** Counts peers that this node suspected or declared dead, and members that left or were removed. */
   readonly counters = { suspected: 0, dead: 0, removed: 0 }
-  /** With a disk: an operator has given up the data of this node. False: it is no holder (roll-call.ts). */
+  /**
+   * With persistence, called when an operator abandons a node's data. Returns false if the node is not a data holder
+   * (roll-call.ts).
+   */
   onReleased: (id: string) => boolean = () => false
   readonly #settings: MeshSettings
   readonly #parts: MembersParts
   readonly #ports: MembersPorts
-  /** Marks of the peers whose marks differed from ours, so that each difference is reported once. */
+  /** Last seen configuration hashes of peers whose configuration differed from ours, so each mismatch is reported once. */
   readonly #marksSeen = new Map<string, string>()
   #isStalled = false
   /** The agreed members at the last tick. */
   #membersSeen: unknown
-  /** On an edge node, whose gossip never starts: the members as a data node has listed them. */
+  /** The member list received from a data node. Only set on edge nodes, which do not run gossip. */
   #followed: MemberList | undefined
 
   constructor(parts: MembersParts, ports: MembersPorts) {
@@ -160,7 +162,7 @@ export class MeshMembers {
       isOwner: () => this.placement.numberOf(id) >= 0,
       pendingCount: () => parts.replication.migrating.pendingCount,
     })
-    // Gossip goes on during a long script, but its events change no owners before the script has ended.
+    // Gossip continues during a long script, but its events must not change ownership until the script ends.
     this.membership.events.subscribe((event) => {
       if (event.type === 'mesh_changed' && event.formerMeshId === NO_MESH_ID)
         parts.pool.announceMesh(this.membership.identity)
@@ -180,7 +182,7 @@ export class MeshMembers {
     return this.#factorOf(WANTED_FACTOR) ?? this.replicationFactor
   }
 
-  /** False: this node is no member. */
+  /** Returns false if this node is not a member. */
   setReplicationFactor(factor: number): boolean {
     return this.membership.life.agreement.set(WANTED_FACTOR, String(factor))
   }
@@ -190,14 +192,14 @@ export class MeshMembers {
     return PLACEMENT_MODES.find((mode) => mode === word) ?? this.#settings.placement
   }
 
-  /** The mode, or `together` while a mesh with `auto` is on its way back. */
+  /** The placement mode, or `together` while a mesh in `auto` mode is returning to single-primary mode. */
   get targetPlacement(): PlacementMode {
     const mode = this.placementMode
     const { number } = this.#parts.replication.placementSwitch.epoch
     return mode === 'auto' && this.setting(GATHERING_EPOCH) === String(number) ? 'together' : mode
   }
 
-  /** Do all slots have the same owners? On the way back to `together` they do before the epoch says so. */
+  /** True if all slots have the same owners. When returning to single-primary mode, this holds before the epoch changes. */
   get #hasOneGroup(): boolean {
     return (
       phaseOf(this.#parts.replication.placementSwitch.epoch) !== 'spread' ||
@@ -205,17 +207,17 @@ export class MeshMembers {
     )
   }
 
-  /** The owners that all slots would have together. */
+  /** The nodes that would own the slots in single-primary mode. */
   get togetherIds(): readonly string[] {
     return this.#placementOf(['up'], true).members
   }
 
-  /** Above 0: only so many of the oldest members are on the ring, and the others stand by (placement.ts). */
+  /** If positive, only this many of the oldest members are on the ring, and the rest are standbys (placement.ts). */
   get ringSize(): number {
     return this.#followed?.ringSize ?? Number(this.setting(RING_SIZE)) >>> 0
   }
 
-  /** Computes that ring ahead, so that no request waits for it. */
+  /** Precomputes the ring of the given size, so that requests do not have to wait for it later. */
   prepareRing(ringSize: number): void {
     this.#placementOf(['up'], false, ringSize)
   }
@@ -230,8 +232,8 @@ export class MeshMembers {
   }
 
   /**
-   * The leader changes the factor by one at a time, when all members have seen the last step. So a quorum of a node that is
-   * behind always shares an owner with a quorum of the others, as in the membership changes of Raft (thesis, 4.1).
+   * The leader changes the factor in steps of one, each after all members have seen the previous step. A lagging node's
+   * quorum therefore always overlaps the other nodes' quorums, as in Raft membership changes (thesis, 4.1).
    */
   #stepFactor(): void {
     const { agreement } = this.membership.life
@@ -243,7 +245,7 @@ export class MeshMembers {
       agreement.set(FACTOR, String(this.replicationFactor + step))
   }
 
-  /** The members for edge nodes; none while this node is no member itself. */
+  /** Returns the member list to send to edge nodes. Empty while this node is not a member itself. */
   listed(): ListedMember[] {
     const { membership, peerStatuses } = this
     const isMember = (membership.life.agreement.status ?? 'down') !== 'down'
@@ -256,7 +258,7 @@ export class MeshMembers {
     })
   }
 
-  /** On an edge node this takes the place of all gossip events. */
+  /** Applies a member list from a data node. On an edge node this replaces all gossip events. */
   follow(list: MemberList): void {
     for (const id of this.agreed.keys()) if (!list.members.has(id)) this.#onEvicted(id)
     this.#followed = list
@@ -265,7 +267,10 @@ export class MeshMembers {
     this.onAgreed()
   }
 
-  /** An operator says that the node will not return, and accepts the loss of what only that node had. False: it is unknown. */
+  /**
+   * Declares a node permanently gone: the operator accepts losing any data that only it had. Returns false if the node
+   * is unknown.
+   */
   forget(id: string): boolean {
     this.#parts.forgotten.onForget(id)
     const wasAwaited = this.#parts.replication.markDataLost(id)
@@ -284,8 +289,8 @@ export class MeshMembers {
   }
 
   /**
-   * True if this node is the only owner of every slot. Missing effects do not prove that: a node without slots sends none
-   * either, and neither does the owner of an only copy.
+   * True if this node is the only owner of every slot. Having no effects to replicate does not imply this: the same is
+   * true of a node without slots, and of any node when the replication factor is 1.
    */
   get isAlone(): boolean {
     const { members } = this.placement
@@ -296,7 +301,7 @@ export class MeshMembers {
     return [...this.agreed.keys()].some((id) => id !== this.#settings.id)
   }
 
-  /** A node that is leaving still counts, and one that waits to be admitted does not yet. */
+  /** Includes nodes that are leaving, but not nodes that are awaiting admission. */
   isMember(id: string): boolean {
     const status = this.agreed.get(id)?.status
     return id === this.#settings.id || status === 'up' || status === 'leaving' || status === 'exiting'
@@ -306,7 +311,7 @@ export class MeshMembers {
     this.decommission.onTick(nowMs)
     this.#stepFactor()
     const { members } = this.membership.life.agreement.state
-    // Ages may decide the owners, and no event tells when a merge of two states changes an age.
+    // Ownership can depend on member age, and no event fires when a gossip merge changes an age.
     if ((this.#hasOneGroup || this.ringSize > 0) && members !== this.#membersSeen) this.#placeIfChanged()
     this.#membersSeen = members
   }
@@ -315,7 +320,7 @@ export class MeshMembers {
     if (this.#placementOf(['up']).fingerprint !== this.placement.fingerprint) this.onAgreed()
   }
 
-  /** Announces that this node has caught up with the owners of its slots. False: it is not a member yet. */
+  /** Announces that this node has caught up with the other owners of its slots. Returns false if it is not a member yet. */
   becomeReady(): boolean {
     if (this.isReady || !this.isUp || this.hasResigned) return this.isReady
     this.isReady = true
@@ -324,7 +329,7 @@ export class MeshMembers {
     return true
   }
 
-  /** This node is about to end, and will come back with its disk: it stays an owner, and other owners become the primaries. */
+  /** Steps down before a shutdown with persistence. This node remains an owner, but other owners become the primaries. */
   resign(): void {
     this.hasResigned = true
     this.isReady = false
@@ -332,7 +337,7 @@ export class MeshMembers {
     this.#parts.onMembers(false)
   }
 
-  /** Tells the other nodes whether this node fails to serve slots of which it is the primary. */
+  /** Announces whether this node is failing to serve slots for which it is the primary. */
   announceStalled(isStalled: boolean): void {
     if (isStalled === this.#isStalled) return
     this.#isStalled = isStalled
@@ -350,12 +355,12 @@ export class MeshMembers {
     return `${hostOf({ host, listensOnAll: this.listensOnAll(nodeMeta) }, session)}:${port}`
   }
 
-  /** 0 for a node on another machine, whose addresses are not those of this machine. */
+  /** Returns 0 for a node on another machine, which cannot be reached through this machine's addresses. */
   listensOnAll({ host, listensOnAll = 0 }: NodeMeta): number {
     return listensOnAll !== 0 && this.#ports.isThisMachine?.(host) ? listensOnAll : 0
   }
 
-  /** Peers in reach that store what they are sent. */
+  /** Reachable peers that can accept replicated data. */
   get reachableIds(): string[] {
     return [...this.peerStatuses.all()].map(({ id }) => id).filter((id) => this.peerStatuses.mayHold(id))
   }
@@ -364,7 +369,10 @@ export class MeshMembers {
     return [...this.peerStatuses.all()].some(({ id }) => !this.peerStatuses.mayBePrimary(id))
   }
 
-  /** True if a member is out of reach, or if a node was removed without leaving, and so may return with its data. */
+  /**
+   * True if a member is unreachable, or if a node was removed without leaving gracefully and so may return with its
+   * data.
+   */
   get isAnyMissing(): boolean {
     const isUnreachable = [...this.peerStatuses.all()].some(({ id }) => !this.peerStatuses.mayHold(id))
     return isUnreachable || this.membership.life.agreement.formerMembers.some(({ hasLeft }) => !hasLeft)
@@ -375,7 +383,7 @@ export class MeshMembers {
     return this.membership.heartbeats?.peer(id)?.heardMs ?? Number.NEGATIVE_INFINITY
   }
 
-  /** When the peer was last heard, by a heartbeat or by any frame on its link. */
+  /** Time of the last heartbeat or frame received from the peer. */
   #heardMs(id: string): number {
     return Math.max(this.beatMs(id), this.#parts.pool.to(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY)
   }
@@ -480,8 +488,9 @@ export class MeshMembers {
     ringSize = this.ringSize,
   ): Placement {
     const { self } = this.membership
-    // A leaving member owns no slots: it hands over its data before it goes. Nor does this node own those of its former
-    // process: it must be admitted first, or nodes that removed it and nodes that missed the removal would both count it.
+    // A leaving member owns no slots: it hands off its data first. A restarted node does not inherit the slots of its
+    // previous generation until it is readmitted. Otherwise both the nodes that removed it and those that missed the
+    // removal would count it.
     const owning = [...this.agreed.values()].filter(({ birth, id, status }) => {
       return statuses.includes(status) && (id !== self.id || birth === self.birth)
     })
@@ -503,7 +512,7 @@ export class MeshMembers {
     })
   }
 
-  /** The agreed members, the settings or the epoch have changed, and with them perhaps the slot owners. */
+  /** Recomputes slot ownership after a change to the agreed members, the settings or the epoch. */
   onAgreed(): void {
     this.#parts.placing.onSettings()
     const placement = this.#placementOf(['up'])

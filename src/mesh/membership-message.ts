@@ -1,6 +1,6 @@
 /**
- * Membership message [Data]: what one node has seen of one member. Subscribers of the membership channels get it as JSON, and the
- * program that embeds the node as an object.
+ * A membership event as observed by one node. Subscribers of the membership channels receive it as JSON, and an
+ * embedding application as an object.
  */
 import type { GossipEvent, Liveness, MemberStatus } from '../../gossip/index.ts'
 
@@ -9,12 +9,12 @@ export interface MembershipMessage {
   /** Id of the member, 40 hex characters. */
   readonly node: string
   readonly name: string
-  /** What all nodes have agreed on. */
+  /** The status that all nodes have agreed on. */
   readonly status: MemberStatus
-  /** What this node believes. */
+  /** This node's local view of the member. */
   readonly liveness: Liveness | 'evicted'
-  /** When the current process of the member started, in wall milliseconds; 0: no longer known. */
+  /** Start time of the member's current process (Unix milliseconds), or 0 if no longer known. */
   readonly birth: number
-  /** When this node saw the event, in wall milliseconds. */
+  /** When this node observed the event (Unix milliseconds). */
   readonly at: number
 }

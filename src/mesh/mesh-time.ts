@@ -1,17 +1,22 @@
 /**
- * Mesh time: the clock for versions and for the ages of tombstones and removal records. docs/inside/clocks.md has the design.
+ * Implements mesh time, the clock used for versions and for the age of tombstones and removal records. See
+ * docs/inside/clocks.md for the design.
  *
- *   1. It starts at the wall time of the first node that serves a slot. Every other node takes it from its peers.
- *   2. It advances with the monotonic clock, up to 10 % faster or slower, towards the wall clock. It never follows a step.
+ *   1. It starts at the wall time of the first node that serves a slot. Every other node learns it from its peers.
+ *   2. It advances with the monotonic clock, slewed by up to 10% toward the wall clock. It never follows a clock step.
  *   3. It is never behind the time that a peer reports, nor far behind a version that this node has seen.
  *
- * So linked nodes agree on it whatever their wall clocks say, and it equals the wall time while those are right.
+ * Connected nodes therefore agree on it regardless of their wall clocks, and it equals wall time while those are
+ * correct.
  */
 import type { Clock } from '../scheduling/clock.ts'
 import { EPOCH_MS, type Hlc, WINDOW_MS, wallMsOf } from '../store/hybrid-logical-clock.ts'
 
 const SLEW_RATE = 0.1
-/** A mesh that starts with an absurd wall clock still has ten years before the physical part of versions stops. */
+/**
+ * Caps the start time, so that even with an absurd wall clock the physical part of versions has ten years of range
+ * left.
+ */
 const START_MS_MAX = Date.UTC(2080, 0, 1)
 
 export class MeshTime {
@@ -32,7 +37,7 @@ export class MeshTime {
     return this.#isKnown
   }
 
-  /** Undefined until this node has served a slot or heard from a node that knows the time. */
+  /** Returns undefined until this node has served a slot or received the time from a peer. */
   nowMs(): number | undefined {
     this.advance()
     return this.#isKnown ? Math.floor(this.#timeMs) : undefined
@@ -49,7 +54,7 @@ export class MeshTime {
     this.#raiseTo(timeMs)
   }
 
-  /** Called at least once per tick, so that new versions follow. */
+  /** Called at least once per tick, so that new versions track the current time. */
   advance(): void {
     const monotonicMs = this.#clock.monotonicMs()
     const elapsedMs = monotonicMs - this.#advancedAtMs

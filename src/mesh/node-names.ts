@@ -1,13 +1,13 @@
 /**
- * Node names [Machine]: the names under which operators see nodes: the name given by the operator (`--id`), or else the
- * client address. Every node announces its own name, so it is the same everywhere. Names are kept after a node is gone,
- * because later messages still mention the node.
+ * Maps node ids to display names: the name set with `--id`, or else the client address. Every node announces its own
+ * name, so names are consistent across the mesh. They are retained after a node is gone, because later messages may
+ * still refer to it.
  */
 import { splitAddress } from '../../gossip/index.ts'
 import type { PeerStatuses } from '../routing/peer-status.ts'
 import type { MeshSettings } from './settings.ts'
 
-/** Names of present and former nodes; the name that was updated longest ago is dropped first. */
+/** Limit on cached names of current and former nodes. The least recently updated name is evicted first. */
 export const NAMES_MAX = 1024
 const ID = /\b[0-9a-f]{40}\b/g
 
@@ -25,7 +25,7 @@ export class NodeNames {
     return this.#names.size
   }
 
-  /** `address`: the name of a node that this one has never met. */
+  /** Returns the node's name, falling back to `address` if the node is unknown. */
   of(id: string, address?: string): string {
     if (id === this.#settings.id) return this.#settings.name
     const belief = this.#peerStatuses.get(id)
@@ -36,7 +36,7 @@ export class NodeNames {
     return splitAddress(record.address).host
   }
 
-  /** The node has announced its record: remember its name. */
+  /** Caches the node's name. Called when it announces its member record. */
   learn(id: string): void {
     this.remember(id, this.of(id))
   }

@@ -1,12 +1,12 @@
 /**
- * Mesh node [Machine]: makes a Node part of a mesh: creates membership, links, placement, replication and routing, in a fixed
- * order, and connects them.
+ * Makes a Node part of a mesh: creates membership, links, placement, replication and routing in a fixed order, and
+ * wires them together.
  *
  *   gossip -> peer statuses + agreed members -> placement -> slot roles -> router <- client requests
- *   effects of commands -> batches -> links -> replicas of other owners -> acknowledgements -> barriers -> replies
+ *   command effects -> batches -> links -> replicas -> acknowledgments -> barriers -> replies
  *
- * Each round of the event loop ends with `flush`, which sends batches, forwards and acknowledgements. The simulator and main
- * build the same mesh node.
+ * Each event loop iteration ends with `flush`, which sends batches, forwarded requests and acknowledgments. The
+ * simulator and the real server build the same mesh node.
  */
 
 import { type Address, joinAddress, type Membership } from '../../gossip/index.ts'
@@ -68,11 +68,11 @@ import { MeshUsers } from './users.ts'
 export interface MeshNodePorts extends MembersPorts {
   readonly wires: Wires
   readonly speaker: BusyPort
-  /** With `appendonly yes`; not loaded yet. */
+  /** Present with `appendonly yes`. Its contents have not been loaded yet. */
   readonly disk?: Disk | undefined
   /** Needed only with link-compression. */
   readonly zlib?: Zlib | undefined
-  /** Calls `run` when this round of the event loop has ended. */
+  /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void
 }
 
@@ -112,7 +112,7 @@ export class MeshNode implements MeshParts {
   readonly readiness: MeshReadiness
   readonly placing: MeshPlacement
   readonly rollCall: RollCall
-  /** Undefined without a disk. */
+  /** Undefined if persistence is off. */
   readonly disk: MeshDisk | undefined
   readonly clock: MeshClock
   readonly meshTime: MeshTime
@@ -127,7 +127,7 @@ export class MeshNode implements MeshParts {
   #isIdle = false
   #isTickFar = false
   #tickMs = 0
-  /** First planned time of the next tick. A later tick was delayed by this process, so no peer is blamed for the delay. */
+  /** Earliest time for which the next tick was scheduled. Any delay beyond it is local and must not count against peers. */
   #awaitedMs = Number.POSITIVE_INFINITY
 
   constructor(node: Node, settings: MeshSettings, ports: MeshNodePorts) {
@@ -169,7 +169,7 @@ export class MeshNode implements MeshParts {
     this.routing = this.#makeRouting(context)
     this.pubsub = new MeshPubsub(this)
     this.observers = new MeshObservers(this, ports.after)
-    // A link sends the catalogs in this order: who has heard the users also has the requirepass of the mesh.
+    // Catalogs are sent in this order: configuration before ACLs, so a peer never has users without requirepass.
     this.directives = new MeshDirectives(this)
     this.users = new MeshUsers(this)
     this.signatures = new UsedSignatures(wallMs, this)
@@ -186,12 +186,12 @@ export class MeshNode implements MeshParts {
     this.#attach()
   }
 
-  /** A Node is whole without a mesh, and is created first. These are its hooks that a mesh fills. */
+  /** Installs the mesh's hooks in the Node, which is created first and also works standalone. */
   #attach(): void {
     const { effects, eviction, state } = this.node
     const { idleMode, pause, pressure, scripting, spans } = state
     const { atomic, tracer } = this.replication
-    // With a disk, the log is the route.
+    // With persistence, effects go to the write-ahead log first.
     if (this.disk === undefined) effects.route = tracer ?? this.batches
     effects.onSeveral = (before) => atomic.marker.onCommand(before)
     this.node.space.expiryClock = this.clockReports
@@ -209,7 +209,7 @@ export class MeshNode implements MeshParts {
       spans.nodeName = this.settings.name
       spans.peerName = (peerId) => this.eventLog.names.of(peerId)
     }
-    // From here on requests pass the router, because other nodes may own slots.
+    // From now on requests go through the router, because other nodes may own slots.
     this.#route()
     idleMode.mayBegin = () => this.#isIdle && this.#isCalm
     idleMode.onEnd(() => {
@@ -289,7 +289,7 @@ export class MeshNode implements MeshParts {
   flush(): void {
     this.observers.counts.flush()
     this.pubsub.relay.flushLines()
-    // The effects of a long script leave together, when it has ended.
+    // The effects of a long script are sent together once it ends.
     if (this.node.state.pause.isOn) return this.pool.flush()
     if (this.node.state.idleMode.isOn) this.#lookWhileIdle()
     this.pool.context.expectFlush()
@@ -311,7 +311,7 @@ export class MeshNode implements MeshParts {
     this.#expectTick(TICK_MS)
   }
 
-  /** Ends idle mode if there is work, or brings the next tick forward for a running comparison. */
+  /** Ends idle mode if there is work, or brings the next tick forward while anti-entropy is running. */
   #lookWhileIdle(): void {
     if (this.#hasWorked || isAwaited(this)) this.node.state.idleMode.end()
     else if (this.#isTickFar && this.replication.repair.isAtWork) this.#expectTick(IDLE_TICK_MS)
@@ -374,7 +374,7 @@ export class MeshNode implements MeshParts {
     return !this.eventLog.memberMessages.isWaiting && isCalm(this) && this.readiness.isReady
   }
 
-  /** True if the links carried more than routine signs of life since the last tick. */
+  /** True if the links carried anything other than keepalives since the last tick. */
   get #hasWorked(): boolean {
     return this.pool.context.counters.workFrames !== this.#workFrames
   }
@@ -398,7 +398,10 @@ export class MeshNode implements MeshParts {
     this.management.requestAll(this.node.state.mesh.nodes(), 'dissolve', { meshId }, () => {})
   }
 
-  /** Makes this node as empty as a restart would. It owns no slot any more, and only a dissolved mesh has keys here. */
+  /**
+   * Clears all state, as a restart would. The node no longer owns any slots, and only has keys if its mesh was
+   * dissolved.
+   */
   forgetMesh(): void {
     const { space, state } = this.node
     const nowMs = this.clock.wallMs()
@@ -437,7 +440,7 @@ export class MeshNode implements MeshParts {
     }
     if (isAdopted) {
       this.batches.onGroups(this.roles.groups, this.roles.groupOf)
-      // A node without other owners needs effects only for its disk.
+      // Without other owners, effects are only needed for persistence.
       this.node.effects.isOn = this.roles.hasPeers || this.disk !== undefined
       this.replication.onOwners()
     }
@@ -452,7 +455,7 @@ export class MeshNode implements MeshParts {
     this.wake()
   }
 
-  /** Requests pass the router only while other nodes may own slots, so a node that is alone does not pay for the mesh. */
+  /** Enables the router only while other nodes may own slots, so that a single node has no routing overhead. */
   #route(): void {
     const { replication, members, node, routing } = this
     // The router tracks remote blocked clients until they are served, even if their keys are local by now.

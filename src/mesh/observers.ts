@@ -1,7 +1,7 @@
 /**
- * Mesh observers [Machine]: makes what a client can observe that of the whole mesh. Subscribers are counted all the time
- * (subscriber-counts.ts). Commands about clients and slow requests are rare, so each of them is run by all linked nodes. An edge
- * node reaches the other edge nodes through the data node that passes its messages on.
+ * Makes introspection commands cover the whole mesh. Subscriber counts are maintained continuously
+ * (subscriber-counts.ts). CLIENT, SLOWLOG and ACL LOG commands are rare, so they fan out to all connected nodes. An
+ * edge node reaches other edge nodes through the data node that relays its messages.
  */
 
 import { type Args, replyEnd } from '../../resp/index.ts'
@@ -29,23 +29,23 @@ export interface MeshObserversParts extends MeshParts {
 
 type AwaitReply = (done: (reply: Buffer) => void) => void
 
-/** The only commands that a peer may run by the verb `node-command`. */
+/** The only commands that a peer may run through the `node-command` verb. */
 const NODE_COMMANDS = /^(?:client\|(?:list|kill|pause|unpause|unblock)|slowlog\|(?:get|len|reset)|acl\|log)$/
-/** How long a command waits for a silent node. A node that passes a command on must reply before its sender gives up. */
+/** How long a command waits for an unresponsive node. A relaying node must reply before the original sender times out. */
 const [WAIT_MS, PASSED_ON_MS] = [1000, 500]
-/** A shorter deadline would let these requests open the circuit breaker for those of clients. */
+/** With a shorter deadline, these requests could trip the circuit breaker and block client requests. */
 const DEADLINE_MS = 5000
 
 export class MeshObservers implements OtherNodes {
   readonly counts: SubscriberCounts
   readonly #parts: MeshObserversParts
   readonly #waits: BriefWaits
-  /** By id: whether it is an edge node. */
+  /** Maps the id of each connected peer to whether it is an edge node. */
   readonly #linked = new Map<string, boolean>()
   readonly #writer = new RequestWriter()
   readonly #slowClients: SlowClients
 
-  /** The timers of `after` run during a long script too. */
+  /** Timers created with `after` must also fire during a long script. */
   constructor(parts: MeshObserversParts, after: Clock['after']) {
     const { edge, handlers, node, pool, wake } = parts
     this.#parts = parts
@@ -118,7 +118,7 @@ export class MeshObservers implements OtherNodes {
     const [isResp3, passesOn] = fields as [boolean, boolean]
     const awaitOwn = this.#runHere(body, isResp3, this.#parts.routing.requests.userOf(from.peer.id))
     if (awaitOwn === undefined) return from.fail(correlation, 'unknown command')
-    // What the clients of this node have sent before a pause is on its way when the pause is confirmed.
+    // Forward the requests that local clients sent before a CLIENT PAUSE before acknowledging the pause.
     this.#parts.forwards.flush()
     const edges = passesOn ? [...this.#linked].filter(([id, isEdge]) => isEdge && id !== from.peer.id) : []
     const ids = edges.map(([id]) => id)
@@ -127,7 +127,10 @@ export class MeshObservers implements OtherNodes {
     })
   }
 
-  /** Undefined: a peer may not ask for this. It is no request of a client of this node, so no statistics count it. */
+  /**
+   * Runs a peer's command without counting it in the client statistics. Returns undefined if the command is not
+   * allowed.
+   */
   #runHere(request: Buffer, isResp3: boolean, user: User): AwaitReply | undefined {
     const { dispatch, effects, space, state, table } = this.#parts.node
     const args = requestIn(request)
@@ -144,7 +147,7 @@ export class MeshObservers implements OtherNodes {
     call.nowMs = this.#parts.clock.wallMs()
     state.idleMode.end()
     row.handler(call)
-    // During a long script, the first cycle after it ends the pause.
+    // During a long script, the client pause is lifted by the first maintenance cycle after the script instead.
     if (row.name === 'unpause' && !state.pause.isOn) dispatch.endPause()
     const reply = session.writer.detach()
     if (row.fullName !== 'slowlog|get') return (done) => done(reply)
@@ -153,7 +156,7 @@ export class MeshObservers implements OtherNodes {
   }
 }
 
-/** The replies that follow each other in these bytes; none if they are malformed. */
+/** Splits concatenated replies. Returns an empty array if they are malformed. */
 function repliesIn(bytes: Buffer): Buffer[] {
   const replies: Buffer[] = []
   let at = 0

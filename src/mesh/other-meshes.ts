@@ -1,11 +1,14 @@
 /**
- * Other meshes [Machine]: what a node does about a mesh that has its name and secret, but another id (gossip/mesh-identity.ts).
+ * Handles contact with another mesh that has the same name and secret but a different id (gossip/mesh-identity.ts).
  *
- * No link comes up between two meshes, but each handshake tells both sides of the other. If both have data, they stay apart
- * until an operator dissolves one. Meanwhile clients would get different replies from different nodes. So a node stops serving
- * if the other mesh is older and counts that node as its own: it has restarted out of reach. The older mesh needs a quorum for
- * that, or a disk that names the node: then it has data to return to, even if only one of its nodes is running. But a disk alone
- * does not stop a mesh of which its node has been a member: that node has merely been started with an old folder.
+ * Two meshes never establish a link, but the handshake reveals each to the other. If both have data, they remain
+ * separate until an operator dissolves one. Meanwhile clients would get different replies from different nodes. A node
+ * therefore stops serving if the other mesh is older and lists it as a member, which means that it restarted while
+ * partitioned.
+ *
+ * To stop a node, the older mesh needs either a quorum or a disk that lists the node. In the latter case it has data to
+ * recover even if only one of its nodes is running. However, a disk alone cannot stop a mesh that the disk's node has
+ * been a member of: that node was merely started with a stale data directory.
  */
 import { type Address, type MeshIdentity, meshIdText, NO_IDENTITY, NO_MESH_ID } from '../../gossip/index.ts'
 import type { Holder } from '../disk/roll.ts'
@@ -32,15 +35,15 @@ interface Stranger extends PeerMesh {
   readonly heardMs: number
 }
 
-/** Members call a missing node every two seconds. */
+/** How long a foreign node is remembered. Members try to contact a missing node every two seconds. */
 const REMEMBERED_MS = 30_000
 export const STRANGERS_MAX = 64
-/** Time for the other members to hear of the order, before the links to them close. */
+/** Gives the other members time to receive the dissolve request before their links are closed. */
 const DISSOLVING_MS = 1000
 
 export class OtherMeshes implements MeshCheck {
   readonly #parts: OtherMeshesParts
-  /** By node id: members of other meshes that stay apart from this one. */
+  /** Members of other meshes that will not merge with this one, keyed by node id. */
   readonly #strangers = new Map<string, Stranger>()
   /** Another mesh that an operator has dissolved through a node of this one. */
   #doomed = { meshId: NO_MESH_ID, untilMs: 0 }
@@ -55,7 +58,7 @@ export class OtherMeshes implements MeshCheck {
     return this.#strangers.size
   }
 
-  /** The error for all requests with keys; undefined: this node may serve. */
+  /** The error to return for all requests with keys, or undefined if this node may serve. */
   get refusal(): string | undefined {
     if (this.#dissolveAtMs !== undefined) return OTHER_MESH
     if (this.#strangers.size === 0) return undefined
@@ -64,7 +67,7 @@ export class OtherMeshes implements MeshCheck {
     return [...this.#strangers.values()].some(mustStop) ? OTHER_MESH : undefined
   }
 
-  /** One of the other meshes, with the bus addresses of its nodes that were heard. */
+  /** One of the other meshes, with the bus addresses of its known nodes. */
   get first(): OtherMesh | null {
     const all = [...this.#strangers.values()]
     if (all.length === 0) return null
@@ -86,7 +89,7 @@ export class OtherMeshes implements MeshCheck {
     }
   }
 
-  /** Is the node a member of this mesh, or has it been one lately? */
+  /** True if the node is a current or recent member of this mesh. */
   #knows(node: NodeName): boolean {
     const { formerMembers, state } = this.#parts.membership.life.agreement
     return isAmong(node, [...state.members.values(), ...formerMembers])
@@ -96,7 +99,7 @@ export class OtherMeshes implements MeshCheck {
     const { membership, settings, soon } = this.#parts
     if (settings.isEdge || peer.isEdge) return true
     if (membership.isOtherMesh(mesh)) {
-      // Later, because a change of the mesh closes all links.
+      // Deferred, because switching to another mesh closes all links.
       soon(() => this.#onOther(peer, mesh))
       return false
     }
@@ -104,7 +107,7 @@ export class OtherMeshes implements MeshCheck {
     return membership.onMeshHeard(peer.address, mesh)
   }
 
-  /** An operator gives up the data of this mesh or of another one. False: no such mesh is known here. */
+  /** Discards the data of this mesh or another one at an operator's request. Returns false if the mesh id is unknown. */
   dissolve(meshIdWord: string): boolean {
     const { clock, membership } = this.#parts
     const isNamed = ({ meshId }: MeshIdentity): boolean => meshIdText(meshId) === meshIdWord
@@ -124,7 +127,7 @@ export class OtherMeshes implements MeshCheck {
     for (const [id, { heardMs }] of this.#strangers) {
       if (nowMs - heardMs > REMEMBERED_MS && this.#strangers.delete(id)) this.#parts.onMembers(false)
     }
-    // A write that is still under way would go on in the next mesh.
+    // Wait for in-flight writes, which would otherwise carry over into the next mesh.
     const isQuiet = batches.waitingCount + forwards.count + replication.unconfirmed.size === 0
     if (!isQuiet || nowMs < (this.#dissolveAtMs ?? Number.POSITIVE_INFINITY)) return
     const addresses = [...this.#strangers.values()].map(({ address }) => address)
@@ -133,7 +136,7 @@ export class OtherMeshes implements MeshCheck {
     for (const address of addresses) membership.meet(address)
   }
 
-  /** An order to dissolve was meant for the former mesh. */
+  /** Also cancels a pending dissolve, which applied to the previous mesh. */
   onMeshChanged(): void {
     this.#strangers.clear()
     this.#dissolveAtMs = undefined
@@ -142,7 +145,7 @@ export class OtherMeshes implements MeshCheck {
   #onOther({ address, id }: PeerIdentity, mesh: PeerMesh): void {
     const { clock, eventLog, membership } = this.#parts
     if (membership.onMeshHeard(address, mesh)) return
-    // In all other cases one of the two is about to join the other.
+    // Unless both meshes have data, one is about to join the other.
     if (mesh.stage !== 'written' || membership.identity.stage !== 'written') return
     const isNews = this.#strangers.size === 0
     const demand = mesh.demand === 'stop-if-unknown' && !this.#knows({ address, id }) ? 'stop' : mesh.demand

@@ -1,6 +1,6 @@
 /**
- * Mesh parts [Rule]: the parts of a mesh node, as they see each other (node.ts creates them, and passes itself), and what
- * concerns many of them at once: roles that change, and whether the mesh has any work for this node.
+ * The dependencies shared by a mesh node's components (node.ts creates them and passes itself), plus helpers that span
+ * several components: role change notifications and idle detection.
  */
 
 import type { Membership } from '../../gossip/index.ts'
@@ -20,7 +20,7 @@ import type { MeshReplication } from './replication.ts'
 import type { MeshRouting } from './routing.ts'
 import type { MeshSettings } from './settings.ts'
 
-/** A constructor may read only the parts that were created before it. */
+/** A constructor may only read components that were created before it. */
 export interface MeshParts {
   readonly node: Node
   readonly settings: MeshSettings
@@ -38,17 +38,17 @@ export interface MeshParts {
   readonly isReady: boolean
   readonly clock: MeshClock
   readonly meshTime: MeshTime
-  /** Requests a flush at the end of this round of the event loop. It may be called without its object. */
+  /** Requests a flush at the end of the current event loop iteration. Safe to call unbound. */
   wake(): void
-  /** Calls `run` when this round of the event loop has ended. */
+  /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void
   /** The status of a peer has changed. `canDialChanged`: the peers or their addresses have changed too. */
   onMembers(canDialChanged: boolean): void
 }
 
 /**
- * True if the mesh has no work for this node: all peers are alive and ready, no client waits for another node, and no slot
- * changes its owners. Then one tick a second is enough (idle-mode.ts).
+ * True if the mesh has no work for this node: all peers are alive and ready, no client is waiting for another node, and
+ * no slot is changing owners. One tick per second is then enough (idle-mode.ts).
  */
 export function isCalm(mesh: MeshParts): boolean {
   const { peerStatuses, replication, members } = mesh
@@ -61,12 +61,12 @@ export function isCalm(mesh: MeshParts): boolean {
   return members.decommission.state === 'staying' && replication.hasRecovered
 }
 
-/** True if a request, a client or a reply waits for other nodes. */
+/** True if a request, a client or a reply is waiting for other nodes. */
 export function isAwaited({ batches, forwards, routing }: MeshParts): boolean {
   return forwards.count + routing.parking.count + routing.waits.remote.count + batches.waitingCount > 0
 }
 
-/** Tells the parts that this node has become the primary of slots, or has lost them. */
+/** Returns callbacks that notify the components when this node gains or loses the primary role for slots. */
 export function roleEvents(mesh: MeshParts): RoleEvents {
   return {
     onRecovering: (slots) => {

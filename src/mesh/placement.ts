@@ -1,13 +1,17 @@
 /**
- * Mesh placement [Machine]: decides when a mesh switches between `together` and `spread`. placement-switch.ts does the switch.
+ * Decides when the mesh switches between single-primary mode (`together`) and sharded mode (`spread`).
+ * placement-switch.ts performs the switch.
  *
- * The mode is a setting of the whole mesh: the directive of its founder, or the last order of an operator. With `auto` a mesh
- * begins together, and spreads when it has outgrown its copies, unless the guard has seen a request that needs one primary. Such
- * requests are a setting too, so every later primary knows of them. Only the primary of all slots begins a switch.
- * The mesh returns to `together` when planned departures have left no more data nodes than copies (expected-nodes.ts).
+ * The mode is a mesh-wide setting, taken from the bootstrapping node's configuration or from the latest operator
+ * command. With `auto`, a mesh starts in single-primary mode and shards once it has more data nodes than its
+ * replication factor, unless the placement guard has detected a request that needs a single primary. Detections are
+ * stored in a mesh-wide setting too, so every later primary sees them. Only the primary of all slots starts a switch.
+ * The mesh returns to single-primary mode when graceful departures leave no more data nodes than the replication factor
+ * (expected-nodes.ts).
  *
- * The switch itself moves no key: the ring begins with the former owners. Then the standbys get their share one by one, as nodes
- * that join do. All at once, many slots would have to be copied before they could be served, and requests would wait for seconds.
+ * The switch itself moves no keys, because the ring initially contains only the previous owners. Standbys are then
+ * added one at a time, like joining nodes. If they were added together, many slots would have to be copied before they
+ * could be served, and requests would stall for seconds.
  */
 import type { MeshState } from '../../gossip/index.ts'
 import { needsOnePrimary, noRoomTogether, placementText } from '../log/placement-sentences.ts'
@@ -28,15 +32,18 @@ export interface PlacementParts extends MeshParts {
   readonly readiness: { readonly isReady: boolean }
 }
 
-/** A setting of the mesh: the time of the last find, and the examples. */
+/** Mesh-wide setting: the time of the guard's last detection, followed by example requests. */
 const ONE_PRIMARY = 'needs-one-primary'
-/** A setting of the mesh (expected-nodes.ts). */
+/** Mesh-wide setting (see expected-nodes.ts). */
 const EXPECTED_NODES = 'expected-nodes'
 
 /** Longer than a month, so that monthly jobs count. */
 const REMEMBERED_MS = 35 * 86_400_000
 const EXAMPLES_MAX = 5
-/** After a find the guard rests: briefly while it collects examples, then for long. */
+/**
+ * The guard is disabled after each detection: briefly at first, while examples are being collected, and later for an
+ * hour.
+ */
 const [SHORT_RESTS, SHORT_REST_MS, LONG_REST_MS] = [30, 1000, 3_600_000]
 const QUERY_MS = 250
 const NO_MEMBER = 'this node is not a member of the mesh: send the request to a data node'
@@ -49,14 +56,14 @@ interface Finds {
 export class MeshPlacement {
   readonly #parts: PlacementParts
   readonly #guard: PlacementGuard
-  /** Found here, and not yet a setting of the mesh. */
+  /** An example detected locally that is not yet stored in the mesh-wide setting. */
   #found: Example | undefined
   #findCount = 0
   #restsUntilMs = 0
-  /** Since when this node has known that the mesh has data, and more data nodes than copies. */
+  /** When this node first saw that the mesh has data, and that it has more data nodes than the replication factor. */
   #writtenMs: number | undefined
   #outgrownMs: number | undefined
-  /** At the leader: the expected nodes with the state that they follow from, and since when the mesh has been scaled down. */
+  /** Leader only: the expected nodes, cached per gossip state, and the time at which the mesh was scaled down. */
   #expected: { readonly state: MeshState; readonly nodes: ExpectedNodes } | undefined
   #scaledDownMs: number | undefined
   #queriedMs = Number.NEGATIVE_INFINITY
@@ -96,7 +103,10 @@ export class MeshPlacement {
     }
   }
 
-  /** An operator's order. `done` gets the reason if it is refused, and may be called within the call. */
+  /**
+   * Handles an operator's request to change the mode. `done` receives the reason if it is refused, and may be called
+   * synchronously.
+   */
   request(mode: PlacementMode, isForced: boolean, done: (refusal: string | undefined) => void): void {
     const { management, node, readiness, roles, settings } = this.#parts
     const { requests } = this.status
@@ -114,7 +124,7 @@ export class MeshPlacement {
     })
   }
 
-  /** Each of the future owners needs room for all keys. */
+  /** Checks that each future owner has enough memory for all keys. Returns an error message if not. */
   #riskOfGathering(nodes: readonly NamedNode[], replies: Replies<'report'>): string | undefined {
     const { members } = this.#parts
     const reports = nodes.map(({ id, name }) => ({ id, name, figures: outputOf(replies.get(id))?.figures }))
@@ -132,17 +142,17 @@ export class MeshPlacement {
     )
   }
 
-  /** False: this node is no member. */
+  /** Sets the mesh-wide mode. Returns false if this node is not a member. */
   order(mode: PlacementMode): boolean {
     const { members, membership } = this.#parts
     const { agreement } = membership.life
-    // The order cancels an automatic return to `together`, which must not resume at a later order `auto`.
+    // Cancel any automatic return to `together`, so that it does not resume if the mode is later set to `auto`.
     if (mode === 'spread' && members.setting(GATHERING_EPOCH) !== undefined)
       agreement.set(GATHERING_EPOCH, 'none')
     return agreement.set(MODE, mode)
   }
 
-  /** The settings of the mesh are known, or have changed. */
+  /** Called when the mesh-wide settings first become known, and when they change. */
   onSettings(): void {
     const { members, replication } = this.#parts
     if (members.setting(FOUNDING_MODE) === 'spread') replication.placementSwitch.learn(FIRST_SPREAD_EPOCH)
@@ -178,7 +188,7 @@ export class MeshPlacement {
     if (phase === 'together' && isDue && this.#maySeal) placementSwitch.seal()
   }
 
-  /** Waits for `spread-after`, because a node without a disk also leaves in good order when it merely restarts. */
+  /** Waits for `spread-after`, because a node without persistence also leaves gracefully when it is only restarting. */
   #gatherIfScaledDown(nowMs: number): void {
     const { members, membership, node, replication } = this.#parts
     const { agreement } = membership.life
@@ -191,7 +201,7 @@ export class MeshPlacement {
       if (updated !== stored) return void agreement.set(EXPECTED_NODES, updated)
     }
     const { hasShrunk, ids } = this.#expected.nodes
-    // A node that has failed is in the list, and not among the data nodes.
+    // A failed node is still expected but is not counted as a data node, so a failure is not a scale-down.
     const isScaledDown =
       hasShrunk && ids.length <= members.wantedFactor && ids.length === this.#dataNodeIds.length
     this.#scaledDownMs = isScaledDown ? (this.#scaledDownMs ?? nowMs) : undefined
@@ -199,7 +209,7 @@ export class MeshPlacement {
       agreement.set(GATHERING_EPOCH, String(epoch))
   }
 
-  /** The ring would make an absent member an owner. */
+  /** Requires all members to be available, because the ring would otherwise assign slots to an unavailable one. */
   get #maySeal(): boolean {
     const { members, peerStatuses, roles } = this.#parts
     if (roles.roles[0] !== SERVING || roles.roles.some((role) => role !== SERVING)) return false
@@ -208,7 +218,7 @@ export class MeshPlacement {
     )
   }
 
-  /** Requests wait from the seal on, so it comes only when the owners have all slots. */
+  /** Sealing blocks requests, so it is delayed until the owners have all slots. */
   #sealIfGathered(nowMs: number): void {
     const { members, replication, roles } = this.#parts
     if (!this.#maySeal) return
@@ -218,18 +228,21 @@ export class MeshPlacement {
     })
   }
 
-  /** 0: the ring has all members. */
+  /** 0 means that the ring includes all members. */
   get #nextRingSize(): number {
     const { agreed, ringSize } = this.#parts.members
     return ringSize + 1 < agreed.size ? ringSize + 1 : 0
   }
 
-  /** Only at a calm moment: after a change, requests wait for the work of every node. */
+  /**
+   * Precomputes the rings, but only while roles are stable: right after a change, requests depend on every node's
+   * progress.
+   */
   #prepareRings(nowMs: number): void {
     const { members, roles } = this.#parts
     if (roles.isInFlux || members.ringSize === 0 || members.ringSize === this.#preparedSize) return
     this.#preparedSize = members.ringSize
-    // The other nodes do the same about now, and the next step must not meet them in it.
+    // The other nodes are computing the same rings about now. Delay the next step until they are done.
     this.#queriedMs = nowMs
     members.prepareRing(members.ringSize)
     members.prepareRing(this.#nextRingSize)
@@ -249,7 +262,7 @@ export class MeshPlacement {
     if (members.ringSize !== size) membership.life.agreement.set(RING_SIZE, String(size))
   }
 
-  /** Asks the owners now and then. Calls `run` if all know this placement, and have recovered their slots. */
+  /** Polls the owners, at a limited rate. Calls `run` if they all use this placement and have recovered their slots. */
   #ifOwnersHaveAll(nowMs: number, run: () => void): void {
     const { management, node, roles } = this.#parts
     if (nowMs - this.#queriedMs < QUERY_MS) return
@@ -264,7 +277,7 @@ export class MeshPlacement {
     )
   }
 
-  /** Undefined: the mesh will not spread by itself, as things are. */
+  /** When the mesh will shard automatically, or undefined if it will not under current conditions. */
   get #spreadDueMs(): number | undefined {
     const { members, node } = this.#parts
     if (this.#writtenMs === undefined || this.#outgrownMs === undefined) return undefined
@@ -273,7 +286,7 @@ export class MeshPlacement {
     return Math.max(this.#writtenMs, this.#outgrownMs) + 1000 * node.state.config.number('spread-after')
   }
 
-  /** A node that replaces an unreachable one, or a leaving one, is not one more. */
+  /** Excludes unreachable and leaving nodes, so that adding a replacement does not count as growth. */
   get #dataNodeIds(): string[] {
     const { members, peerStatuses } = this.#parts
     return [...members.agreed.values()]
@@ -290,7 +303,7 @@ export class MeshPlacement {
     return { lastMs, examples: examples.map((example) => example.split(',')) }
   }
 
-  /** The guard looks with `together` too: an operator may want to spread that mesh one day. */
+  /** The guard also runs with `placement together`, because an operator may want to shard the mesh later. */
   #arm(): void {
     const { clock, node, roles } = this.#parts
     const isResting = this.#found !== undefined || clock.monotonicMs() < this.#restsUntilMs
@@ -310,7 +323,7 @@ export class MeshPlacement {
     this.#restsUntilMs = nowMs + (++this.#findCount < SHORT_RESTS ? SHORT_REST_MS : LONG_REST_MS)
   }
 
-  /** One line when the placement changes, and one when the future of the standby nodes does. */
+  /** Logs when the placement changes, and when the plan for the standby nodes changes. */
   #log(): void {
     const { eventLog, members, replication, roles } = this.#parts
     const { epoch, isSealed } = replication.placementSwitch

@@ -1,18 +1,21 @@
 /**
- * Primary announcer [Machine]: publishes `+switch-master` when the primary of all keys has changed, as Redis Sentinel does. Each
- * node tells its own subscribers. A mesh that has spread has no such primary, and publishes nothing.
+ * Publishes `+switch-master` when the primary changes in single-primary mode, as Redis Sentinel does. Each node
+ * notifies its own subscribers. Nothing is published in sharded mode.
  */
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import type { MeshNode } from '../session/mesh-interface.ts'
 import type { MeshParts } from './parts.ts'
 
 const CHANNEL = '+switch-master'
-/** Only patterns that begin so get the message: on one Redis, PSUBSCRIBE * gets nothing but what clients publish. */
+/**
+ * Only patterns with this prefix match, because on a standalone Redis `PSUBSCRIBE *` receives only what clients
+ * publish.
+ */
 const PREFIX = '+'
 
 export class PrimaryAnnouncer {
   readonly #parts: MeshParts
-  /** The address is kept, because the mesh may have removed the node by the time that it is needed. */
+  /** Includes the address, because the node may have been removed from the mesh by the time it is needed. */
   #primary: MeshNode | undefined
   #believed: { readonly id: string | undefined; readonly sinceMs: number } = { id: undefined, sinceMs: 0 }
 
@@ -25,7 +28,8 @@ export class PrimaryAnnouncer {
     const id = roles.isTogether ? roles.primaryId(0) : undefined
     if (id !== this.#believed.id) this.#believed = { id, sinceMs: nowMs }
     if (id === undefined || id === this.#primary?.id || !isReady) return
-    // A node that is cut off takes each owner in turn for the primary, and must not call clients there.
+    // A partitioned node assumes each owner in turn to be the primary, and must not direct clients to it without
+    // evidence.
     const isThere =
       id === settings.id ? roles.roles[0] === SERVING : peerStatuses.heardMs(id) > this.#believed.sinceMs
     if (!isThere) return

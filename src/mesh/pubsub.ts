@@ -1,6 +1,6 @@
 /**
- * Mesh pubsub [Machine]: publish and subscribe in a mesh. Relays messages between publishers and subscribers at different
- * nodes, and tells the subscribers of the membership channels what this node sees of each member.
+ * Pub/sub across the mesh. Relays messages between publishers and subscribers on different nodes, and publishes this
+ * node's view of each member on the membership channels.
  */
 
 import { type GossipEvent, heartbeatChannel, type Membership } from '../../gossip/index.ts'
@@ -88,7 +88,7 @@ export class MeshPubsub {
     this.#ports.node.state.relay = isAlone ? null : this.relay
   }
 
-  /** Called at the end of each round, after the batches were sent. */
+  /** Called at the end of each event loop iteration, after the batches were sent. */
   flush(): void {
     this.relay.flush()
     this.#held.flush()
@@ -99,14 +99,17 @@ export class MeshPubsub {
     this.channel.onTick(nowMs)
   }
 
-  /** The only primary publishes for the clients of all nodes, so those also wait for the nodes to which it relays. */
+  /**
+   * In single-primary mode the primary publishes on behalf of all nodes' clients, so it also propagates backpressure
+   * from the nodes it relays to.
+   */
   #whenDelivered(done: () => void): void {
     const { node, roles, settings } = this.#ports
     const isPublisher = roles.isTogether && roles.primaryId(0) === settings.id
     node.state.channels.slow.whenCaughtUp(() => (isPublisher ? this.relay.queues.whenRoom(done) : done()))
   }
 
-  /** Edge nodes have no links to each other, so one data node passes their messages on. */
+  /** Edge nodes have no links to each other, so a data node relays their messages. */
   #toEdges(frame: MessageFrame): void {
     const { bytes, count, length } = frame
     const { edge, edgeLinks, pool } = this.#ports
@@ -122,7 +125,10 @@ export class MeshPubsub {
     )
   }
 
-  /** The messages that the user of an edge key may publish, or may hear. Only data nodes make keyspace events and MONITOR lines. */
+  /**
+   * Filters messages to those that the edge key's user may publish or receive. Only data nodes may originate keyspace
+   * events and MONITOR lines.
+   */
   #allowed(peerId: string, body: Buffer, isFromPeer: boolean): Buffer {
     const { node, pool, routing } = this.#ports
     if (pool.isTrusted(peerId)) return body
@@ -140,7 +146,10 @@ export class MeshPubsub {
     for (const { id, isAlive } of this.#ports.peerStatuses.all()) if (isAlive) yield id
   }
 
-  /** Asks the peer to reply once its subscribers have received all earlier messages. Frames are served in order. */
+  /**
+   * Asks the peer to reply once its subscribers have received all earlier messages. Relies on frames being processed in
+   * order.
+   */
   #hear(peerId: string, callback: (hearing: Hearing) => void): void {
     this.#ports.pool.request(peerId, verbs.delivered, [], nothing, Number.POSITIVE_INFINITY, (outcome) => {
       if (outcome.kind === 'answer') callback('heard')
@@ -172,10 +181,10 @@ const PREFIX = '__system.'
  * different events, on purpose. Without subscribers it costs nothing.
  */
 export class MeshChannel {
-  /** Gets all events but the heartbeats, for the program that embeds this node. */
+  /** Listener for the embedding application. Receives all events except heartbeats. */
   onEvent: ((message: MembershipMessage) => void) | undefined
   readonly #parts: MeshChannelParts
-  /** When each member had last been heard at the previous heartbeat message. */
+  /** Each member's last-seen time as of the previous heartbeat message. */
   #heardMs = new Map<string, number>()
   #sentMs = Number.NEGATIVE_INFINITY
 

@@ -1,11 +1,12 @@
 /**
- * Read lease [Machine]: decides if this primary may answer plain reads without votes. It may while it hears a quorum of
- * owners all the time. After a pause, data received meanwhile makes the peers look alive: only the clock shows the pause.
+ * Decides whether this primary may serve ordinary reads without a quorum vote. It may while it stays in continuous
+ * contact with a quorum of owners. After a process pause, buffered input makes the peers appear alive, so only the
+ * clock reveals the pause. There are two cases:
  *
- *   the whole process was stopped           other primaries may have taken over: all slots recover again
- *   a command blocked the event loop        a thread told the peers that this node lives (busy-thread.ts), so it is probably
- *                                           still the primary: it goes on, but plain reads wait for votes like reads at
- *                                           QUORUM (read-index.ts), until a quorum has voted for each of its slots
+ * - The whole process was suspended. Other nodes may have taken over, so all slots are recovered again.
+ * - A command blocked the event loop. A background thread kept sending keepalives (busy-thread.ts), so this node is
+ *   probably still the primary. It keeps serving, but ordinary reads wait for votes like QUORUM reads (read-index.ts)
+ *   until a quorum has voted for each of its slots.
  */
 import { PAUSE_MS } from '../replication/ownership/failover-timing.ts'
 import { SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
@@ -16,16 +17,16 @@ export interface LeaseParts {
   readonly roles: SlotRoles
   readonly readIndex: Pick<ReadIndex, 'confirm'>
   readonly clock: Clock
-  /** True if a thread told the peers during the pause that this process lives. */
+  /** True if the background thread sent keepalives to the peers during the pause. */
   wasSpokenFor(pauseMs: number): boolean
-  /** The whole process was paused. */
+  /** Called when the whole process resumes after being suspended. */
   onThaw(): void
   /** An edge node has no slots, and handles pauses by itself. */
   readonly edge?: { onTurn(): void } | undefined
 }
 
 export class ReadLease {
-  /** True: plain reads need votes. */
+  /** While true, ordinary reads need a quorum vote. */
   isOver = false
   lookedMs: number
   readonly #parts: LeaseParts
@@ -38,7 +39,10 @@ export class ReadLease {
     this.#lookedWallMs = parts.clock.wallMs()
   }
 
-  /** Called before each turn and at each tick: detects pauses of this process and checks if enough owners are heard. */
+  /**
+   * Detects process pauses and checks that enough owners are in contact. Called on each tick and before processing a
+   * connection's requests.
+   */
   look(): void {
     this.#parts.edge?.onTurn()
     const { roles } = this.#parts
@@ -53,7 +57,7 @@ export class ReadLease {
         this.#recover()
       }
     }
-    // In a suspended virtual machine the monotonic clock stands still, and only the wall clock shows the pause.
+    // In a suspended virtual machine the monotonic clock stops, and only the wall clock reveals the pause.
     const wallMs = this.#parts.clock.wallMs()
     if (wallMs - this.#lookedWallMs - pauseMs > PAUSE_MS) this.#parts.onThaw()
     this.#lookedWallMs = wallMs
@@ -76,7 +80,7 @@ export class ReadLease {
     })
   }
 
-  /** A recovery asks the owners too, so it takes the place of the votes that are still open. */
+  /** Recovery also queries the owners, so it supersedes any outstanding votes. */
   #recover(): void {
     this.isOver = false
     this.#parts.roles.recoverAll()

@@ -1,10 +1,10 @@
 /**
- * Mesh readiness [Machine]: decides if this node serves clients, for its log, metrics, /readyz and `hypercache mesh`, and
- * collects what the verdict needs of this node (management/verdict.ts). A node is ready if it is a member, has its share of
- * the keys, and would answer a write to any key.
+ * Determines whether this node is ready to serve clients, for the log, metrics, /readyz and `hypercache mesh`, and
+ * collects its input to the mesh health check (management/verdict.ts). A node is ready if it is a member, has its share
+ * of the keys, and could handle a write to any key.
  *
- * A starting node parks requests for keys only until it knows the slot owners. From then on other nodes can answer them while
- * this node still catches up.
+ * A starting node parks requests with keys only until it knows the slot owners. After that, other nodes can serve them
+ * while it catches up.
  */
 
 import { meshIdText } from '../../gossip/index.ts'
@@ -25,21 +25,21 @@ export interface ReadinessParts extends MeshParts {
   readonly otherMeshes: Pick<OtherMeshes, 'refusal' | 'first'>
 }
 
-/** A node says after this time for whom it waits; earlier the other nodes may still be starting. */
+/** Delay before logging which nodes this node is waiting for. Until then they may still be starting. */
 const WAITING_MS = 5000
-/** A primary whose recovery has made no progress for so long does not serve: requests wait three seconds. */
+/** A primary counts as stalled if its recovery makes no progress for this long. Requests time out after three seconds. */
 const STALLED_MS = 2000
 export const NOT_SERVING = 'this node is not serving'
 
 export class MeshReadiness {
-  /** This node is the primary of slots that it has not served for a while. */
+  /** True if this node has been unable to serve some of its primary slots for a while. */
   isStalled = false
   readonly #parts: ReadinessParts
   #knowsOwners = false
   #hasBeenReady = false
   #onReady: (() => void) | undefined
   #progress = { recovered: 0, atMs: 0 }
-  /** Undefined until the first tick: while a node loads its disk, it has not asked any peer yet. */
+  /** Undefined until the first tick, because a node contacts no peers while it loads data from disk. */
   #servedMs: number | undefined
   #lastWarning = ''
 
@@ -56,7 +56,7 @@ export class MeshReadiness {
     )
   }
 
-  /** True if each slot has a primary and enough owners in reach to confirm a write. */
+  /** True if each slot has a primary and enough reachable owners to commit a write. */
   get hasQuorum(): boolean {
     const { roles } = this.#parts
     return (
@@ -122,7 +122,7 @@ export class MeshReadiness {
     else this.#onReady = run
   }
 
-  /** Requests wait again, until this node knows the owners in its new mesh. */
+  /** Parks requests again until this node knows the owners in its new mesh. */
   onMeshChanged(): void {
     this.#knowsOwners = false
     this.look()
@@ -138,7 +138,7 @@ export class MeshReadiness {
     router.isClosed = !this.#knowsOwners || edge?.isLinking === true || router.refusal !== undefined
     if (wasClosed && !router.isClosed) routing.release([NO_OWNERS])
     if (this.#hasBeenReady || router.isClosed || !this.#parts.node.state.users.isKnown) return
-    // While slots still recover here, their clients would have to wait.
+    // Not ready while local slots are still recovering, because requests for them would block.
     if (!members.isReady || !this.#parts.replication.hasRecovered || !this.hasQuorum) return
     this.#hasBeenReady = true
     this.#onReady?.()
@@ -164,7 +164,7 @@ export class MeshReadiness {
     } else if (nowMs - this.#servedMs >= WAITING_MS) this.#sayWhy(nowMs)
   }
 
-  /** Logs for whom this node waits, and again when that changes. */
+  /** Logs which nodes this node is waiting for, whenever that changes. */
   #sayWhy(nowMs: number): void {
     const { eventLog, members } = this.#parts
     this.#servedMs = nowMs
@@ -186,7 +186,7 @@ export class MeshReadiness {
     return roles.table.members.filter(isStalled)
   }
 
-  /** How many of these owners may still fail. */
+  /** Returns how many more of these owners can fail without losing quorum. */
   #spareOf(owners: readonly string[]): number {
     return owners.filter((id) => this.#parts.peerStatuses.mayHold(id)).length - (owners.length >> 1) - 1
   }

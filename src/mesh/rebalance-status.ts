@@ -1,5 +1,5 @@
 /**
- * Rebalance status [Rule]: the slots that change owners at this node, as operators see them. Read from the parts on request.
+ * Builds the operator-facing status of the slots that are moving to or from this node. Computed on demand.
  */
 import {
   ELSEWHERE,

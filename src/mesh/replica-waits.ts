@@ -1,13 +1,16 @@
 /**
- * Replica waits [Machine]: WAIT in a mesh. As in Redis, a replica counts once it has everything that its primary had written when
- * the client asked. In a spread mesh every primary is asked, and the slots with the fewest copies decide.
+ * Implements WAIT and WAITAOF across the mesh. As in Redis, a replica counts once it has everything that its primary
+ * had written when the command arrived. In sharded mode every primary is queried, and the result is the minimum over
+ * all slots.
  *
- *   coordinator   once the client's earlier requests have their replies (router.ts), asks for one copy more than it knows of
- *   primary       asks its replicas behind its last effects, and replies when it has counted so many, or has heard all
- *   replica       acknowledges those effects, and says whether its copies are complete
+ * - The coordinator waits for the client's earlier requests to complete (router.ts), then requests one more replica
+ *   than it has counted so far.
+ * - The primary queries its replicas after sending its latest effects. It replies once it reaches the requested count
+ *   or all replicas have responded.
+ * - Each replica acknowledges those effects and reports whether its copies are complete.
  *
- * So the client's timeout finds the number that is known by then, also while a replica hangs. WAITAOF goes the same way:
- * each node syncs its disk before it replies, and the primary counts as the first copy.
+ * Counting incrementally means that a timeout returns the count reached so far, even if a replica hangs. WAITAOF works
+ * the same way, except that each node fsyncs before replying and the primary counts as the first copy.
  */
 
 import { errorReply } from '../routing/forwarding/refusals.ts'
@@ -26,7 +29,7 @@ interface Wait {
   readonly wanted: number
   readonly isSynced: boolean
   readonly untilMs: number
-  /** When to ask again; Infinity: a question is under way. */
+  /** Time of the next retry, or Infinity while a request is in flight. */
   dueMs: number
   count: number
 }
@@ -41,12 +44,12 @@ export class ReplicaWaits implements ReplicaCounter {
   readonly #parts: MeshParts
   readonly #primaries: Primaries
   readonly #waits = new Map<Session, Wait>()
-  /** Clients whose last WAIT has ended after the last change of primaries. */
+  /** Clients that have completed a WAIT since the last primary change. */
   #waitedSinceChange = new WeakSet<Session>()
-  /** Clients up to this id have connected before that change. */
+  /** Clients with ids up to this one connected before that change. */
   #lastIdBeforeChange = 0
   #isTicking = false
-  /** Every write asks for it, and a count walks all slot ranges. */
+  /** Cached, because every write needs the count and computing it scans all slot ranges. */
   #inStep = { countedMs: -NEVER, count: 0 }
 
   constructor(parts: MeshParts) {
@@ -106,7 +109,8 @@ export class ReplicaWaits implements ReplicaCounter {
     place.hold()
     this.#waits.set(session, wait)
     this.#expectTick()
-    // Not within the command: the batch of its turn must stay open for the replies that join it.
+    // Deferred, because the current batch must stay open for the connection's replies that are yet to be attached to
+    // it.
     soon(() => node.state.pause.run('data', () => this.#request(wait)))
   }
 
@@ -146,7 +150,7 @@ export class ReplicaWaits implements ReplicaCounter {
   #onCount(wait: Wait, count: number): void {
     const { session } = wait
     if (this.#waits.get(session) !== wait) return
-    // No quorum had such a write, so the new primary may lack it.
+    // A write at level ONE was not committed by a quorum, so the new primary may not have it.
     const hasSeenChange = session.id <= this.#lastIdBeforeChange && !this.#waitedSinceChange.has(session)
     if (session.writeLevel === 'one' && hasSeenChange) return this.#end(wait)
     const hasGrown = count > wait.count
@@ -165,7 +169,7 @@ export class ReplicaWaits implements ReplicaCounter {
     place.fill(error ?? Buffer.from(reply, 'latin1'))
   }
 
-  /** A timer of its own: a node that is alone and idle has hardly any ticks. */
+  /** Uses a dedicated timer, because an idle single node rarely ticks. */
   #expectTick(): void {
     if (this.#isTicking || this.#waits.size === 0) return
     const { clock, node } = this.#parts
@@ -181,7 +185,7 @@ export class ReplicaWaits implements ReplicaCounter {
     })
   }
 
-  /** Calls `done` once, perhaps within the call. */
+  /** Calls `done` exactly once, possibly synchronously. */
   #count(wanted: number, isSynced: boolean, done: (count: number) => void): void {
     const { disk } = this.#parts.node.state
     if (!isSynced) this.#countReplicas(wanted, false, done)
@@ -210,13 +214,13 @@ export class ReplicaWaits implements ReplicaCounter {
     }
   }
 
-  /** What a replica has refused or missed is a hint until it has it. */
+  /** True if the peer has all writes up to `batch`. Writes that it refused or missed remain as hints until delivered. */
   #holds(peerId: string, batch: number): boolean {
     const { batches, replication } = this.#parts
     return !batches.awaits(peerId, batch) && !replication.hints.isBehind(peerId)
   }
 
-  /** Among the slots of which this node is the primary: the fewest replicas that count. */
+  /** Returns the minimum number of matching replicas over all slots for which this node is the primary. */
   #fewest(counts: (peerId: string) => boolean): number {
     const { roles, settings } = this.#parts
     let fewest = NEVER

@@ -1,6 +1,7 @@
 /**
- * Mesh replication [Machine]: connects the parts that keep the copies of a slot equal: writes, claims and slot recovery of new
- * primaries, hinted handoff, quorum reads, read repair, rebalancing, anti-entropy, and the replies to other owners.
+ * Wires together the components that keep a slot's copies consistent: write replication, claims and slot recovery for
+ * new primaries, hinted handoff, quorum reads, read repair, rebalancing, anti-entropy, and the handlers for other
+ * owners' requests.
  */
 
 import type { Config, DirectiveName } from '../config/index.ts'
@@ -44,7 +45,7 @@ export interface ReplicationParts
     Pick<OrphanedWritesParts, 'isAnyMissing' | 'isWritten'>,
     Pick<GrantedLeasesParts, 'mayBeReplaced'>,
     Pick<RecoveryParts, 'isMember' | 'waitingSlots' | 'onRecovered' | 'onAllComplete'> {
-  /** True if some peer is out of reach or has not caught up. */
+  /** True if any peer is unreachable or has not caught up. */
   isAnyAway(): boolean
   /** The peer reported that it has caught up. */
   onReady(peerId: string): void
@@ -207,7 +208,10 @@ export class MeshReplication {
     })
   }
 
-  /** This copy has changed apart from the batches of its primary. Without a slot: whole databases have. */
+  /**
+   * Called when local data changes outside the primary's replication stream. `slot` is undefined if whole databases
+   * changed.
+   */
   #onUnreplicated(slot: number | undefined): void {
     this.atomic.copies.forget(slot)
     if (slot === undefined) this.held.end()
@@ -244,7 +248,7 @@ export class MeshReplication {
     return this.recovery.pendingCount === 0 && !this.placementSwitch.isSealed
   }
 
-  /** Called at the end of each round of the event loop, after the batches were sent. */
+  /** Called at the end of each event loop iteration, after the batches were sent. */
   flush(): void {
     this.transfer.flush()
     this.placementSwitch.flush()
@@ -268,7 +272,7 @@ export class MeshReplication {
     this.migrating.onOut()
   }
 
-  /** This node owns no slot any more, and is about to join another mesh. */
+  /** Resets replication state before this node, which no longer owns any slots, joins another mesh. */
   forgetMesh(): void {
     this.claims.forgetMesh()
     this.past.forgetMesh()
@@ -278,7 +282,7 @@ export class MeshReplication {
     this.#parts.space.terms.fill(0)
   }
 
-  /** The peer was evicted for good. */
+  /** Called when a peer is permanently evicted. */
   onGone(id: string): void {
     this.hints.forget(id)
     this.leases.forget(id)
@@ -286,12 +290,15 @@ export class MeshReplication {
     this.repair.repaired.forget(id)
   }
 
-  /** The member left gracefully, or its data is given up: do not wait for its replies. False: no slot waited for them. */
+  /**
+   * Stops waiting for a member that left gracefully or whose data was abandoned. Returns false if no slot was waiting
+   * for it.
+   */
   markDataLost(id: string): boolean {
     return this.past.markDataLost(id)
   }
 
-  /** `share`: the part of its budgets that background work may use now. */
+  /** `share` is the fraction of its budget that background work may currently use. */
   onTick(nowMs: number, share: number): void {
     this.writes.batches.onTick(this.#parts.clock.pausableMs())
     this.importing.onTick()
@@ -309,7 +316,10 @@ export class MeshReplication {
     this.held.onTick()
   }
 
-  /** If this node was the primary of the slot, it recovers the slot again. */
+  /**
+   * Returns whether the sender's term is current. If it is and this node was the slot's primary, the slot is recovered
+   * again.
+   */
   admitEffects(slot: number, senderId: string, term: number): boolean {
     const isOurs = this.#parts.roles.roles[slot] === SERVING
     if (!this.claims.promiseIfCurrent(slot, senderId, term)) return false
@@ -317,7 +327,10 @@ export class MeshReplication {
     return true
   }
 
-  /** Learns the term of a received entry: a primary with a lower term is deposed. False: the term is too high to be real. */
+  /**
+   * Records the term of a received entry, deposing this node if it is a primary with a lower term. Returns false if the
+   * term is implausibly high.
+   */
   noteTerm(slot: number, term: number): boolean {
     if (!this.claims.isPossible(slot, term)) return false
     const isNews = this.claims.learn(slot, term)

@@ -1,28 +1,34 @@
 /**
- * Roll call [Machine + rule]: how a mesh comes back from its disks after all of its nodes have ended.
+ * Cold-start recovery: restores a mesh from its disks after all of its nodes have stopped.
  *
- * WHY. A disk does not know what has happened since it was written last. Its node may have been removed, and others may have gone on
- * for a week. A majority of the nodes that it remembers proves nothing: A and B were removed one after the other, C went on with D
- * and E, and now A and B start first. So a node with a disk never founds a mesh by the usual rules. It joins one that runs. If none
- * does, it calls the roll.
+ * PROBLEM. A node's disk may be arbitrarily stale: the node may have been removed while the others ran on for a week. A
+ * majority of the members listed on it proves nothing. Suppose A and B were removed one after the other, C continued
+ * with D and E, and now A and B start first. A node with persisted state therefore never bootstraps a mesh by the usual
+ * rules. It joins a running mesh or, if there is none, runs this protocol.
  *
- * THE RULES.
- *   1. A node keeps the list of HOLDERS in its manifest: all members, and former members until it has recovered its slots without
- *      them. A new member is on the disk before this node confirms anything more; a former one goes when the recovery is synced.
- *   2. The mesh is founded again, with its old id, settings and order of age, only when each holder is present: those that this
- *      node names, those that they name, and so on. From any old disk, such a chain leads to the latest members.
- *   3. No disk is a complete copy: it may be cut short, or an old backup. So each slot is recovered from all holders, unless an
- *      owner with a complete copy replies. The holders count as past owners of every slot (past-owners.ts).
- *   4. A holder with an empty or damaged disk counts as present. If so many have one that they may be a quorum of some slot, the
- *      mesh waits for the operator, who may know a better disk.
- * `hypercache forget` strikes a holder from the lists. Old values need no rule of their own: tombstones and purge marks are on
- * the disks too, and a recovery drops what they cover, as it does for a node that was cut off for long.
+ * RULES.
+ *   1. Each node stores a list of data HOLDERS in its manifest: all members, plus former members until the node has
+ *      recovered its slots without them. A new member is persisted before the node acknowledges any further write. A
+ *      former member is dropped once the recovery is synced to disk.
+ *   2. The mesh is bootstrapped again, with its previous id, settings and member age order, only when every holder is
+ *      present: those in this node's list, those in their lists, and so on. From any stale disk, this chain leads to
+ *      the latest members.
+ *   3. No disk is trusted to be complete, since it may be truncated or an old backup. Each slot is therefore recovered
+ *      from all holders, unless an owner with a complete copy replies. The holders count as past owners of every slot
+ *      (past-owners.ts).
+ *   4. A holder with an empty or corrupt disk counts as present. If there are enough of them to form a quorum for some
+ *      slot, the mesh waits for the operator, who may have a better disk.
+ *
+ * `hypercache forget` removes a holder from the lists. Stale values need no special rule: tombstones and purge marks
+ * are persisted too, and recovery drops the values they cover, as it does after a long partition.
  *
  * EXAMPLE. The lists are A: A B C; B: B C; C, D and E: C D E.
- *   A, B   start. Both wait for C, and say so.
- *   C      starts. Its list names D and E, so all three wait for these.
- *   D, E   start. A has the lowest id, and founds the mesh with all five. C, D and E are the oldest members, and so the owners.
- *   C      asks D and E, and also A and B, for their copies. It serves when it has the newest version of each key.
+ *   1. A and B start. Both report that they are waiting for C.
+ *   2. C starts. Its list includes D and E, so all three wait for them.
+ *   3. D and E start. A has the lowest id and bootstraps the mesh with all five. C, D and E rank as the oldest members,
+ *      so they become the owners.
+ *   4. C requests the copies of D and E, and also of A and B. It starts serving once it has the newest version of each
+ *      key.
  */
 import type { MeshState } from '../../gossip/index.ts'
 import { type EndedLife, type Holder, type Roll, readRoll } from '../disk/roll.ts'
@@ -30,12 +36,16 @@ import { listed } from '../log/operator-log.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshParts } from './parts.ts'
 
-/** `member`: the node knows the state of a mesh. `seeking`: it may found one by the usual rules, or waits for one. */
+/**
+ * - `member`: the node has the state of a running mesh.
+ * - `seeking`: it is in normal discovery, and may bootstrap a mesh or wait for one.
+ * - `calling`: it is in cold-start recovery.
+ */
 type Stage = 'member' | 'seeking' | 'calling'
 
 interface Reply {
   readonly stage: Stage
-  /** Null: the node has no disk, or an empty one. */
+  /** Null if the node has no persistence or its disk is empty. */
   readonly roll: Roll | null
   readonly atMs: number
 }
@@ -43,18 +53,21 @@ interface Reply {
 export interface Attendance {
   readonly holders: readonly Holder[]
   readonly absent: readonly Holder[]
-  /** Present without their data, if they are too many (rule 4). */
+  /** Holders that are present but have lost their data. Empty unless there are enough to block recovery (rule 4). */
   readonly emptied: readonly Holder[]
   /** The latest removal record of each node. */
   readonly ended: ReadonlyMap<string, EndedLife>
 }
 
-/** True if the holder has handed on its data, or an operator has given it up. */
+/** True if the holder has handed off its data, or an operator has abandoned it. */
 export function isReleased({ birth }: Holder, ended: Omit<EndedLife, 'id'> | undefined): boolean {
   return ended !== undefined && ended.birth >= birth && (ended.hasLeft || ended.address === '')
 }
 
-/** `rolls`: of all present nodes, this one included. */
+/**
+ * Determines which holders are required and which are missing, from the persisted lists of all present nodes, including
+ * this one.
+ */
 function attendanceOf(selfId: string, rolls: ReadonlyMap<string, Roll | null>): Attendance {
   const all = [...rolls.values()].filter((roll) => roll !== null)
   const rank = ({ address, birth }: EndedLife): number => 2 * birth + Number(address === '')
@@ -65,7 +78,8 @@ function attendanceOf(selfId: string, rolls: ReadonlyMap<string, Roll | null>): 
   for (const id of called) {
     const roll = rolls.get(id)
     if (!roll) continue
-    // This disk is an old backup, and may name nodes that are long gone. Those that know a later life of its node know better.
+    // If other nodes list a later generation of this node, its disk is an old backup and may list nodes that are long
+    // gone. Use their lists instead.
     const later = [...rolls].filter(([, other]) =>
       other?.holders.some((one) => one.id === id && one.birth > roll.birth),
     )
@@ -90,31 +104,34 @@ function attendanceOf(selfId: string, rolls: ReadonlyMap<string, Roll | null>): 
 }
 
 export interface RollCallPorts {
-  /** What the manifest has. */
+  /** Returns the membership state stored in the manifest. */
   roll(): Roll | null
 }
 
 const CALL_MS = 200
 const REPLY_MS = 2000
-/** Time for a mesh that still runs to be heard, and for each node that may found the mesh before this one. */
+/**
+ * Delay before bootstrapping: time to discover a mesh that is still running, plus a stagger for each node that takes
+ * precedence.
+ */
 const [LISTEN_MS, TURN_MS] = [300, 1000]
-/** Until then requests wait: the other nodes may be about to start. */
+/** Requests are parked for this long before being refused, because the other nodes may be about to start. */
 const REFUSE_AFTER_MS = 5000
 
 export class RollCall {
-  /** From the start with a roll until this node is a member again. */
+  /** True from startup with persisted membership until this node is a member again. */
   isCalling = false
   readonly #parts: MeshParts
   readonly #ports: RollCallPorts
   readonly #replies = new Map<string, Reply>()
   readonly #pending = new Set<string>()
   #attendance: Attendance | undefined
-  /** The missing nodes according to a peer. A node with an empty disk has no roll from which it could tell. */
+  /** The missing nodes as reported by a peer. A node with an empty disk cannot determine them itself. */
   #reported: { readonly names: string; readonly atMs: number } | undefined
   #beganMs = 0
   #completeSinceMs = Number.POSITIVE_INFINITY
 
-  /** Every data node replies, also one without a disk. */
+  /** Registers the handler on every data node, even one without persistence. */
   constructor(parts: MeshParts, ports: RollCallPorts) {
     this.#parts = parts
     this.#ports = ports
@@ -134,7 +151,7 @@ export class RollCall {
     return this.#attendance?.holders ?? []
   }
 
-  /** The holders without which the mesh is not founded again. */
+  /** The holders that are blocking recovery. */
   get awaited(): readonly Holder[] {
     const { absent = [], emptied = [] } = this.#attendance ?? {}
     return absent.length > 0 ? absent : emptied
@@ -144,7 +161,7 @@ export class RollCall {
     return this.#replies.has(id) || id === this.#parts.settings.id
   }
 
-  /** The error for requests with keys; undefined: they wait. */
+  /** The error to return for requests with keys, or undefined if they should wait. */
   get refusal(): string | undefined {
     const names = this.#missingNames
     if (names === '') return undefined
@@ -167,7 +184,7 @@ export class RollCall {
     this.#call()
   }
 
-  /** This node is a member again, or has given up its mesh. */
+  /** Called when this node is a member again or has abandoned its mesh. */
   end(): void {
     this.isCalling = false
     this.#attendance = undefined
@@ -214,14 +231,18 @@ export class RollCall {
     const isMeshNear = this.#stage === 'member' || replies.some(([, { stage }]) => stage === 'member')
     const isComplete = !isMeshNear && this.awaited.length === 0
     this.#completeSinceMs = isComplete ? Math.min(this.#completeSinceMs, nowMs) : Number.POSITIVE_INFINITY
-    // A node that was removed while it ran may found the mesh again by the rules of seeking.ts.
+    // A node that was removed while running also takes precedence: it may bootstrap the mesh by the rules in
+    // seeking.ts.
     const ahead = replies.filter(([id, { roll, stage }]) =>
       stage === 'calling' ? id < settings.id : roll !== null,
     )
     if (nowMs - this.#completeSinceMs >= LISTEN_MS + TURN_MS * ahead.length) this.#found(rolls)
   }
 
-  /** All former lives are over. Their removal records keep out a node that was frozen, and still takes itself for a member. */
+  /**
+   * Bootstraps the mesh again. Adds removal records for all previous generations, which fence off a suspended process
+   * that still considers itself a member.
+   */
   #found(rolls: ReadonlyMap<string, Roll | null>): void {
     const { clock, membership, meshTime, replication } = this.#parts
     const removedWallMs = meshTime.nowMs() ?? clock.wallMs()
@@ -238,7 +259,7 @@ export class RollCall {
     const stored = [...rolls.values()].flatMap((roll) => roll?.settings ?? [])
     stored.sort((a, b) => a.version - b.version || (a.value < b.value ? -1 : 1))
     const byAge = holders.toSorted((a, b) => a.upNumber - b.upNumber)
-    // Those that were members to the end come first, so that they are the owners again.
+    // Nodes that were still members at shutdown come first, so that they become the owners again.
     const wasRemoved = ({ birth, id }: Holder): boolean => birth <= (ended.get(id)?.birth ?? -1)
     const oldestFirst = [...byAge.filter((one) => !wasRemoved(one)), ...byAge.filter(wasRemoved)]
     membership.refound(
@@ -248,7 +269,7 @@ export class RollCall {
   }
 }
 
-/** As gossip has them. Of two settings with one name, the later one counts. */
+/** Converts persisted settings and removal records to gossip state. If a setting appears twice, the later entry wins. */
 export function rememberedOf(
   settings: Roll['settings'],
   ended: Iterable<EndedLife>,

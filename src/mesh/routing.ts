@@ -1,6 +1,6 @@
 /**
- * Mesh routing [Machine]: connects the parts that decide where requests run: the router, forwarded, parked and blocking
- * requests, and scatter-gather requests for several nodes.
+ * Wires together the components that decide where requests run: the router, forwarding, parked and blocking requests,
+ * and scatter-gather across nodes.
  */
 import type { Args } from '../../resp/index.ts'
 import { policyRules, shareOf } from '../config/index.ts'
@@ -33,7 +33,7 @@ export interface MeshRoutingParts
   readonly eviction: FullOwners
 }
 
-/** How long a node reads its sockets after a pause, before it runs the requests that it finds there. */
+/** How long a node drains its sockets after a process pause before running the requests it read. */
 const THAW_MS = 50
 
 /** Applies these directives now and after each change. */
@@ -83,11 +83,11 @@ export class MeshRouting {
         if (refusal !== undefined) roles.onGivenUp()
         const error = refusal ?? expiryOf(slot)
         if (!session.isProxied) node.statistics.countError(error.slice(0, error.indexOf(' ')))
-        // A request that expires at once is still in dispatch, which applies CLIENT REPLY itself.
+        // A request that expires immediately is still in dispatch, which applies CLIENT REPLY itself.
         if (session.replyMode === 'on' || session.routedCommand !== -1) session.writer.error(error)
         else if (session.replyMode === 'skip') session.replyMode = 'on'
         if (session.transaction === null) return
-        // The request was EXEC. Left open, its queue would run with the client's next transaction.
+        // The request was EXEC. Discard the transaction, or its queued commands would run with the client's next one.
         session.transaction = null
         node.watches.unwatch(session)
       },
@@ -129,8 +129,9 @@ export class MeshRouting {
   }
 
   /**
-   * A client that has given up during the pause has closed its connection, and may have written its key again elsewhere. The end
-   * of a connection is read only after its requests, so these are parked meanwhile. A session that closes takes its request with it.
+   * Briefly parks client requests after a process pause. A client that timed out during the pause has closed its
+   * connection and may have since written the same key through another node. The EOF is only read after its requests,
+   * so they must not run yet. Closing a session discards its parked request.
    */
   #holdClients({ clock, soon }: MeshRoutingParts): void {
     const thaw = ++this.#thawCount

@@ -1,7 +1,7 @@
 /**
- * Mesh scripts [Machine]: makes SCRIPT and FUNCTION act on the whole mesh: every node knows the loaded scripts and the libraries,
- * and KILL and STATS find the node that runs a long script. The effects of a script are replicated like those of any command. One
- * that does not end is rolled back, and all nodes refuse it.
+ * Makes SCRIPT and FUNCTION apply to the whole mesh: loaded scripts and libraries are replicated to every node, and
+ * KILL and STATS locate the node that is running a long script. Script effects are replicated like those of any
+ * command. A runaway script is rolled back and then refused by all nodes.
  */
 
 import { Args } from '../../resp/index.ts'
@@ -30,7 +30,7 @@ export interface MeshScriptsParts extends MeshParts {
   readonly catalogs: MeshCatalogs
 }
 
-/** The only commands that a peer may run by the verb `running-script`, by number. */
+/** The only commands that a peer may run through the `running-script` verb, identified by index. */
 const RUNNING_SCRIPT_COMMANDS = ['SCRIPT KILL', 'FUNCTION KILL', 'FUNCTION STATS']
 const DEADLINE_MS = 2000
 const REPAIR_MS = 1000
@@ -62,7 +62,7 @@ export class MeshScripts implements ScriptPeers {
     this.rollback = new ScriptRollback({ ...context, atomic, batches, isUpToDate, pool: peers, recovery })
   }
 
-  /** The commands that the user of an edge key needs for each kind of change. */
+  /** Builds a permission check from the command that an edge key's user needs for each kind of change. */
   #needs(put: string, remove: string, flush: string): (peerId: string, kind: ChangeKind) => boolean {
     return (peerId, kind) => this.#allows(peerId, { put, remove, flush }[kind])
   }
@@ -72,7 +72,7 @@ export class MeshScripts implements ScriptPeers {
     return node.state.users.may(routing.requests.userOf(peerId), command)
   }
 
-  /** Gossip goes on during a pause, but the statuses of the peers stand still. */
+  /** Reads gossip directly, because peer statuses are not updated while a long script pauses the node. */
   #isUpToDate(peerId: string): boolean {
     const { membership, replication } = this.#parts
     const member = membership.life.swim.get(peerId)
@@ -157,7 +157,10 @@ export class MeshScripts implements ScriptPeers {
   }
 }
 
-/** Takes the reply out of the output and stops the client. The returned function sends that reply, or another one. */
+/**
+ * Removes the reply from the output buffer and blocks the client. The returned function sends that reply or a
+ * replacement.
+ */
 function holdBack({ session, start }: PendingReply): (instead: Buffer | undefined) => void {
   const own = session.writer.cut(start)
   const place = new ReplyPlaceholder(session)

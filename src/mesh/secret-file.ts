@@ -1,6 +1,6 @@
 /**
- * Secret file [Adapter]: follows mesh-secret-file while the node runs. A broken file changes nothing. The file is read and new
- * secrets are stretched in Node's thread pool, so no request waits for it.
+ * Reloads mesh-secret-file when it changes. An invalid file is ignored. File reads and key derivation run in Node's
+ * thread pool, so they do not block requests.
  */
 import type { Buffer } from 'node:buffer'
 import { scrypt } from 'node:crypto'
@@ -16,7 +16,7 @@ import { edgeKeyIn, stretching } from './secret.ts'
 
 /** Polling works on every file system, and through the symbolic links that Kubernetes swaps. */
 const LOOK_MS = 1000
-/** A file that is being written may hold half a line. So a change counts when it is still the same after this time. */
+/** The file may be partially written, so a change only takes effect if the contents are still the same after this delay. */
 const SETTLE_MS = 100
 
 export function hasSecretFile(config: Config): boolean {

@@ -1,13 +1,14 @@
 /**
- * Mesh secret [Rule]: from which text a node takes its keys (transport/mesh-keys.ts).
+ * Derives the node's mesh keys (transport/mesh-keys.ts) from its configuration.
  *
- *   mesh-secret                 a key for each line; peers on other machines may connect
- *   requirepass and no secret   a key from the password at start, or from mesh-password; only peers on this machine may connect
- *   neither                     no proof and no encryption; only peers on this machine may connect
+ *   mesh-secret              one key per line; peers on other machines may connect
+ *   requirepass, no secret   one key from the startup password or mesh-password; local peers only
+ *   neither                  no authentication or encryption; local peers only
  *
- * With `tls-cluster yes` peers need a certificate too, and may always be on other machines.
- * A password on the client port must not be bypassed through the bus port. One recorded handshake lets an attacker guess without
- * a node, so each guess has to be expensive (scrypt).
+ * With `tls-cluster yes`, peers also need a certificate and may always be on other machines.
+ *
+ * The bus port must not offer a way around the client password. A single recorded handshake allows offline guessing, so
+ * each guess has to be expensive (scrypt).
  */
 import { Buffer } from 'node:buffer'
 import { scryptSync } from 'node:crypto'
@@ -17,15 +18,15 @@ import { edgeKeyOf, type MeshKey, MeshKeys, meshKeyOf } from '../transport/mesh-
 
 export interface MeshSecret {
   readonly keys: MeshKeys
-  /** The ACL user of this node's edge key. Undefined: this node is trusted like a data node. */
+  /** The ACL user of this node's edge key, or undefined if this node is trusted like a data node. */
   readonly edgeUser: string | undefined
-  /** `tls-cluster yes`: peers prove a certificate, and also a key if there is one. */
+  /** True with `tls-cluster yes`: peers authenticate with a certificate, in addition to any key. */
   readonly hasCertificates: boolean
   /** True if peers on other machines may connect. */
   readonly isForOtherMachines: boolean
 }
 
-/** 16 MiB and about 60 ms of processor time per guess, and once per secret at start. */
+/** Costs 16 MiB and about 60 ms of CPU time per guess. A node pays this once per secret at startup. */
 const STRETCH = { N: 2 ** 14, r: 8, p: 1 } as const
 const KEY_BYTES = 32
 
@@ -54,12 +55,12 @@ export function edgeKeyLine(key: MeshKey, user: string): string {
   return edgeKeyText({ id: key.id, hex: edgeKeyOf(key, user).root.toString('hex'), user })
 }
 
-/** It counts only as it is at start. */
+/** Only the value at startup is used for the mesh key. */
 export function meshPassword(config: Config): string {
   return config.text(config.source('mesh-password') === 'default' ? 'requirepass' : 'mesh-password')
 }
 
-/** Warning for an operator who changes requirepass while the node runs; undefined: none is needed. */
+/** Returns the warning to log when requirepass is changed at runtime, if one is needed. */
 export function passwordNotice(config: Config): string | undefined {
   if (config.text('mesh-secret') !== '') return undefined
   return meshPassword(config) === ''

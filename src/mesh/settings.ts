@@ -1,6 +1,6 @@
 /**
- * Mesh settings [Rule]: reads the directives of the mesh and derives the identity of the node. The directives of a standalone
- * node are in node/settings.ts.
+ * Reads the mesh directives and derives the node's identity. See node/settings.ts for the directives of a standalone
+ * node.
  */
 
 import { createHash } from 'node:crypto'
@@ -22,12 +22,12 @@ import { edgeIdOf } from '../transport/mesh-keys.ts'
 import { readSeed } from '../transport/seed-names.ts'
 import { type MeshSecret, meshSecret } from './secret.ts'
 
-/** Default of virtual-nodes: weight 1. */
+/** The default for virtual-nodes, which corresponds to weight 1. */
 export const ORDINARY_POINTS = 64
 const ORDINARY_PRIORITY = 100
 /** The smallest mesh that survives a failure. */
 const EXPECTED_WITH_DNS = 3
-/** Above the slowest reply in a network. After this time other nodes are asked to ping (SWIM). */
+/** Longer than the slowest expected round trip. After this timeout SWIM falls back to indirect pings. */
 const PING_TIMEOUT_MS_MAX = 500
 /** Missed heartbeats before a node is probed out of turn. Missed heartbeats alone never mark a node as failed. */
 const SILENT_BEATS = { suspect: 3, dead: 5, evicted: 10 }
@@ -35,9 +35,9 @@ const SILENT_BEATS = { suspect: 3, dead: 5, evicted: 10 }
 /** The address announced to clients. */
 export interface ClientAddress extends Announced {
   readonly hostname: string
-  /** 0: the port that this node listens on. */
+  /** 0 means the port that this node listens on. */
   readonly port: number
-  /** 0: the node has none. */
+  /** 0 if the node has no TLS port. */
   readonly tlsPort: number
 }
 
@@ -64,19 +64,22 @@ export interface MeshSettings extends MeshSecret {
   readonly httpPort: number
   readonly httpsPort: number
   readonly roles: readonly string[]
-  /** `virtual-nodes 0`: the node keeps no data and is no member (edge/edge-node.ts). */
+  /** True with `virtual-nodes 0`: the node stores no data and is not a member (edge/edge-node.ts). */
   readonly isEdge: boolean
-  /** For a mesh that this node founds. */
+  /** The initial value if this node bootstraps the mesh. */
   readonly replicationFactor: number
   /** `bootstrap-expect`, or its default. */
   readonly expectedCount: number
-  /** With persistence, unless the operator has set `bootstrap-expect` for a fixed list of seeds. */
+  /**
+   * Whether bootstrap waits for every seed. True with persistence, unless `bootstrap-expect` is set for a fixed seed
+   * list.
+   */
   readonly needsAllSeeds: boolean
-  /** For a mesh that this node founds. */
+  /** The initial mode if this node bootstraps the mesh. */
   readonly placement: PlacementMode
   /** The patterns of `key-groups`. */
   readonly keyGroups: readonly string[]
-  /** What decides where keys lie, as text. Two nodes link only if theirs are equal. */
+  /** Describes how keys map to slots. Two nodes only connect if their layouts match. */
   readonly layout: string
   /** The value of `link-compression`. */
   readonly compression: string
@@ -86,8 +89,10 @@ export interface MeshSettings extends MeshSecret {
 }
 
 /**
- * `nodeId`: a fresh 40-character id, for an edge node. `boundHost`: the address of a node without a
- * configured one; `bindHosts`: the hosts it listens on. `storedId`: the id on its disk, which it keeps at a new address.
+ * - `nodeId`: a newly generated 40-character id, used by edge nodes.
+ * - `boundHost`: the address to announce if none is configured.
+ * - `bindHosts`: the hosts that the node listens on.
+ * - `storedId`: the id persisted on disk, which survives an address change.
  */
 export function meshSettings(
   config: Config,
@@ -114,8 +119,9 @@ export function meshSettings(
   return {
     cluster: config.text('mesh-name'),
     isEdge: points === 0,
-    // The instances of a serverless function share one configuration, and so one name. A data node must be the
-    // same node after a restart: the other owners wait for its reply before they serve a slot that it may know best.
+    // Edge ids are random, because instances of a serverless function share one configuration and thus one name. A data
+    // node needs a stable id across restarts: other owners wait for its reply before serving a slot for which it may
+    // have the newest data.
     id:
       points === 0
         ? edgeId
@@ -141,7 +147,10 @@ export function meshSettings(
   }
 }
 
-/** The name of the mesh in gossip. Datagrams pass no handshake: without the layout here, a refused node could still join. */
+/**
+ * The cluster name used in gossip. It includes the key layout because datagrams have no handshake, so an incompatible
+ * node could otherwise still join.
+ */
 export function gossipLabel({ cluster, layout }: MeshSettings): string {
   return createHash('sha256').update(`${cluster} ${layout}`).digest('hex')
 }

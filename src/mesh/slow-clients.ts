@@ -1,6 +1,6 @@
 /**
- * Slow clients [Machine]: finds out who has sent a slow request that was forwarded. Such a request carries only the number of its
- * client, so the primary asks the coordinator for the address and the name, and writes them into the slow log.
+ * Resolves the client behind a slow forwarded request. Forwarded requests carry only a client number, so the primary
+ * looks up the address and name at the coordinator and adds them to the slow log entry.
  */
 import { NOTHING } from '../routing/forwarding/merge-replies.ts'
 import { BriefWaits } from '../routing/pubsub/brief-waits.ts'
@@ -10,11 +10,11 @@ import type { SlowLogEntry } from '../session/slow-log.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshParts } from './parts.ts'
 
-/** Well within the time for which another node waits for the slow log of this one. */
+/** Well below the time that another node waits for this node's slow log. */
 const WAIT_MS = 250
-/** A shorter deadline would let these requests open the circuit breaker for those of clients. */
+/** With a shorter deadline, these requests could trip the circuit breaker and block client requests. */
 const DEADLINE_MS = 5000
-/** Above this number of open questions, a client stays unknown. */
+/** Limit on in-flight lookups. Beyond it, clients are left unidentified. */
 const QUESTIONS_MAX = 128
 const NAME_LENGTH_MAX = 256
 
@@ -26,7 +26,7 @@ interface Question {
 export class SlowClients {
   readonly #parts: MeshParts
   readonly #waits: BriefWaits
-  /** By coordinator and client: the requests of a pipeline share one question. */
+  /** Keyed by coordinator and client, so that pipelined requests share one lookup. */
   readonly #questions = new Map<string, Question>()
 
   constructor(parts: MeshParts, after: Clock['after']) {
@@ -50,7 +50,7 @@ export class SlowClients {
     if (clientNumber === 0 || this.#questions.size === QUESTIONS_MAX) return
     const question: Question = { entries: [entry], listeners: [] }
     this.#questions.set(key, question)
-    // The question leaves before the reply to the slow request, so its client is still connected.
+    // The lookup is sent before the reply to the slow request, so the client is still connected.
     pool.request(peerId, verbs.clientName, [clientNumber], NOTHING, DEADLINE_MS, (outcome) => {
       this.#questions.delete(key)
       if (outcome.kind === 'answer') for (const one of question.entries) fillIn(one, outcome.fields)
@@ -58,7 +58,7 @@ export class SlowClients {
     })
   }
 
-  /** Waits briefly for the questions that are open now. `done` may be called within the call. */
+  /** Waits briefly for the lookups currently in flight. `done` may be called synchronously. */
   awaitNames(done: () => void): void {
     const onEnded = this.#waits.begin([...this.#questions.keys()], WAIT_MS, done)
     for (const { listeners } of this.#questions.values()) listeners.push(onEnded)

@@ -114,7 +114,7 @@ export class MeshSnapshots implements SnapshotSource {
     const id = node.snapshots.begin(slots, !wanted.includes(0), readerId)
     if (typeof id === 'string') return done(id)
     if (node.state.router === null) return done({ id, slots })
-    // Together, all slots have one term and the same owners, so one stands for all.
+    // In single-primary mode all slots share one term and the same owners, so checking one slot is enough.
     const voted = roles.isTogether
       ? [slots.indexOf(1)]
       : [...slots.keys()].filter((slot) => slots[slot] === 1)
@@ -130,7 +130,10 @@ export class MeshSnapshots implements SnapshotSource {
     })
   }
 
-  /** The wanted slots that this node serves. Undefined if they lack the first one or, while all slots are together, any. */
+  /**
+   * Returns the requested slots that this node serves. Returns undefined if it does not serve the first one or, in
+   * single-primary mode, all of them.
+   */
   #servedAmong(wanted: Uint8Array): Uint8Array | undefined {
     const { node, roles } = this.#parts
     if (node.state.router?.refusal !== undefined) return undefined

@@ -1,6 +1,6 @@
 /**
- * Mesh status [Rule]: the state of the mesh as commands see it, read from the parts of a mesh node on request. Only the
- * operator's commands (meet, forget, leave, repair) change anything.
+ * Exposes the state of the mesh to commands, computed on demand from the mesh node's components. Only operator commands
+ * (such as meet, forget, leave and repair) modify anything.
  */
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
 import { BUS_OFFSET, HTTP_OFFSET } from '../config/ports.ts'
@@ -264,7 +264,7 @@ export class MeshStatus implements MeshInterface {
     const bus = splitAddress(member.address)
     const host = belief?.nodeMeta.host || bus.host
     const { clientPort = 0, httpPort = 0, httpsPort = 0, tlsPort = 0 } = belief?.nodeMeta ?? {}
-    // Until a node has announced its ports, they are taken to be the usual ones.
+    // Assume the default port offsets until the node has announced its ports.
     const isKnown = clientPort + tlsPort !== 0
     const port = isKnown ? clientPort : Math.max(0, bus.port - BUS_OFFSET)
     const nowMs = this.#mesh.clock.monotonicMs()
@@ -303,7 +303,7 @@ export class MeshStatus implements MeshInterface {
     const liveness = this.#mesh.membership.life.swim.get(id)?.liveness
     if (!belief?.isAlive || liveness === 'dead' || liveness === 'left') return 'failed'
     if (liveness === 'suspect' || belief.isLost) return 'suspect'
-    // A node reports over its links that it is ready, and serves from then on. Gossip says so only later.
+    // A node announces readiness over its links and starts serving right away. Gossip only reflects this later.
     return belief.nodeMeta.isReady || this.#mesh.peerStatuses.mayBePrimary(id) ? 'online' : 'loading'
   }
 

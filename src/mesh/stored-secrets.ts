@@ -16,7 +16,7 @@ export interface StoredSecretsPorts {
   readonly keys: MeshKeys
   readonly log: Log
   secret32(): number
-  /** The files hold a secret in plain text, or under a key that is being retired. */
+  /** Called when the files contain a secret in plain text, or encrypted with a key that is being retired. */
   requestSnapshot(): void
 }
 

@@ -1,7 +1,8 @@
 /**
- * Used signatures [Machine]: refuses a signed HTTP request that any node has seen before (http/signed-requests.ts). A signature is
- * valid for a minute, and is remembered for as long. A node notes it and has all linked data nodes note it. It is new if a majority
- * has answered, and nobody knew it. A node forgets all at a restart, so it refuses what was signed before its start.
+ * Replay protection for signed HTTP requests (http/signed-requests.ts): refuses a signature that any node has already
+ * seen. A signature is valid for a minute and is remembered until it expires. The receiving node records it locally and
+ * on all connected data nodes. It is accepted if a majority replies and no node has seen it before. The set is lost on
+ * restart, so a node refuses requests signed before it started.
  */
 import { isCount } from '../../gossip/index.ts'
 import { nothing } from '../transport/link-ports.ts'
@@ -9,17 +10,17 @@ import { verbs } from '../transport/verbs.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 import type { MeshParts } from './parts.ts'
 
-/** How far the time of a signature may be from the clock of the node. */
+/** Maximum difference between a signature's timestamp and the node's clock. */
 export const SIGNATURE_MS = 60_000
 const DEADLINE_MS = 1000
 
 export type Novelty = 'new' | 'used' | 'untimely' | 'unknown'
 
 export class UsedSignatures {
-  /** Some 60 bytes each. */
+  /** Each signature takes about 60 bytes. */
   countMax = 1_000_000
   count = 0
-  /** By the second of their time. */
+  /** Signatures bucketed by timestamp in seconds. */
   readonly #bySecond = new Map<number, Set<string>>()
   readonly #wallMs: () => number
   readonly #startedMs: number
@@ -27,7 +28,7 @@ export class UsedSignatures {
 
   constructor(wallMs: () => number, mesh?: MeshParts & { readonly catalogs: MeshCatalogs }) {
     this.#wallMs = wallMs
-    // The time of a signature has whole seconds.
+    // Signature timestamps have one-second resolution.
     this.#startedMs = Math.floor(wallMs() / 1000) * 1000
     this.#mesh = mesh
     mesh?.handlers.bind('signature', (from, { correlation, fields }) => {
@@ -37,7 +38,7 @@ export class UsedSignatures {
     })
   }
 
-  /** `done` may be called within the call. */
+  /** `done` may be called synchronously. */
   use(timeMs: number, signature: Buffer, done: (novelty: Novelty) => void): void {
     const mesh = this.#mesh
     const own = timeMs < this.#startedMs || !isCount(timeMs) ? 'untimely' : this.#note(timeMs, signature)

@@ -1,9 +1,9 @@
 /**
- * Mesh users [Machine]: makes the ACL users one set for all nodes (users/users.ts). They are a catalog, so a change needs a
- * majority, and each node gets them on every new link before any data.
+ * Replicates the ACL users to all nodes (users/users.ts). They are stored in a catalog, so a change needs a majority,
+ * and they are sent on every new link before any data.
  *
- * A node that starts has heard the users when a majority has sent its catalog. A change may have missed some of these nodes, so it
- * waits a moment longer for the other nodes that are alive.
+ * A starting node considers its users up to date once a majority of nodes have sent their catalogs. Some of those nodes
+ * may have missed a change, so it briefly waits for the remaining live nodes too.
  */
 
 import { errorReply } from '../routing/forwarding/refusals.ts'
@@ -32,7 +32,8 @@ export class MeshUsers implements UserPeers {
     this.#parts = parts
     users.isKnown = false
     users.edgeUser = settings.edgeUser
-    // The instances of an edge node start all the time, each time with the files of their image.
+    // Edge instances start frequently, always with the files from their image, so those files must not override the
+    // mesh's users.
     users.restart(node.state.startedMs, !settings.isEdge)
     catalogs.add(users.catalog, {
       verb: verbs.users,
@@ -90,7 +91,7 @@ export class MeshUsers implements UserPeers {
     })
   }
 
-  /** Sends entries on their way that no reply waits for. */
+  /** Replicates entries without waiting for acknowledgment. */
   share(entries: readonly CatalogEntry[]): void {
     const { catalogs, node } = this.#parts
     if (entries.length > 0) catalogs.share(node.state.users.catalog, entries, () => {})

@@ -1,12 +1,12 @@
 /**
- * Mesh metrics [Table]: the metrics of the mesh, as one node sees it. Most of them show figures of MESH INFO under a stable
- * name. Each figure names its metric in src/mesh/figures.ts. Several figures of one kind share a metric, and a label tells them apart.
+ * Defines the mesh metrics, as seen by one node. Most expose MESH INFO stats under a stable name, and each stat
+ * declares its metric in src/mesh/figures.ts. Related stats share one metric and are distinguished by a label.
  */
 import { DROP_REASONS } from '../log/dropped-packets.ts'
 import type { FigureMetric } from '../session/mesh-interface.ts'
 import { type Metric, one, oneEach } from './metric.ts'
 
-/** In the sequence of a scrape. A name that ends with `_total` is a counter, and any other name is a gauge. */
+/** Listed in output order. Names ending in `_total` are counters, and all others are gauges. */
 export const metrics = {
   ready: { help: '1 when this node serves clients.' },
   nodes: { label: 'state', help: 'Nodes of the mesh as this node sees it.' },

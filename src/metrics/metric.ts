@@ -1,24 +1,24 @@
 /**
- * Metric [Data]: a row of the metric tables, and the data that rows read. The parts of a node keep plain counters. Rows read
- * them at a scrape, so a metric costs nothing until then.
+ * Types for metric definitions and the data they read. Components keep plain counters that are only read during a
+ * scrape, so a metric has no other runtime cost.
  */
 import type { CommandTable } from '../commands/command-table.ts'
 import type { MemoryFigures } from '../commands/server/memory-figures.ts'
 import type { Figure } from '../session/mesh-interface.ts'
 import type { NodeState } from '../session/node-state.ts'
 
-/** Prefix of all names. A published name keeps its meaning. */
+/** Prefix of all metric names. Once published, a name never changes its meaning. */
 export const METRIC_PREFIX = 'hypercache_dist_'
 
 export interface Sample {
   readonly value: number
   readonly labels?: Readonly<Record<string, string>>
-  /** What follows the name: `_bucket`, `_sum` and `_count` of a histogram. */
+  /** Name suffix for histogram series: `_bucket`, `_sum` or `_count`. */
   readonly suffix?: string
 }
 
 export interface Metric {
-  /** Without the prefix. The unit comes last; `_total` marks values that only rise. */
+  /** The name without the prefix. The unit comes last, and `_total` marks a counter. */
   readonly name: string
   readonly kind: 'counter' | 'gauge' | 'histogram'
   readonly help: string

@@ -1,6 +1,6 @@
 /**
- * Metrics [Adapter]: answers a scrape. prom-client writes the format of Prometheus. It is loaded at the first scrape, so that
- * nodes without scrapes do not pay for it.
+ * Serves Prometheus scrapes. prom-client renders the exposition format and is loaded on the first scrape, so nodes that
+ * are never scraped do not pay for it.
  */
 import type { Metric as Registered } from 'prom-client'
 import type { CommandTable } from '../commands/command-table.ts'
@@ -24,7 +24,10 @@ export async function scrape(node: NodeState, table: CommandTable): Promise<Expo
   return { contentType: collection.contentType, text: await collection.metrics() }
 }
 
-/** A metric for the registry, read from the node's own counters: prom-client's counters would cost time in every command. */
+/**
+ * Builds a registry metric from the node's own counters. Using prom-client's counters would add overhead to every
+ * command.
+ */
 function registered(row: Metric, scene: Scene): Registered {
   const name = `${METRIC_PREFIX}${row.name}`
   const values = row.read(scene).map(({ labels, suffix, value }) => {

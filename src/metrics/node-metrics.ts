@@ -1,6 +1,6 @@
 /**
- * Node metrics [Table]: metrics of one node, standalone or in a mesh. The histogram of each command has few steps, because
- * each step adds a series per command; LATENCY HISTOGRAM has more.
+ * Defines the per-node metrics, for both standalone and mesh nodes. Command histograms have few buckets, because each
+ * bucket adds one series per command. LATENCY HISTOGRAM offers finer resolution.
  */
 
 import { ADMIN } from '../commands/command.ts'
@@ -11,7 +11,7 @@ import { boundUs } from '../session/latency-buckets.ts'
 import { DAY_MS } from '../transport/certificate-troubles.ts'
 import { type Metric, one, oneEach, type Sample, type Scene } from './metric.ts'
 
-/** A selection of the steps in the statistics; each is about sixteen times as long as the one before. */
+/** A subset of the internal histogram's bucket bounds, each about 16 times the previous one. */
 const STEPS_US: readonly number[] = [66, 1056, 16_908]
 
 function eachCommand(
@@ -26,7 +26,7 @@ function eachCommand(
   })
 }
 
-/** Leaves out values of 0: nearly all commands of nearly all nodes never fail. */
+/** Omits zero values, since most commands never fail. */
 function perCommand(pick: (scene: Scene) => Float64Array): Metric['read'] {
   return (scene) =>
     eachCommand(scene, (number, command) => {
@@ -38,9 +38,9 @@ function perCommand(pick: (scene: Scene) => Float64Array): Metric['read'] {
 function durations(scene: Scene): Sample[] {
   const { statistics } = scene.node
   return eachCommand(scene, (number, command) => {
-    // The time of a container such as CLIENT is counted for its sub-commands.
+    // A container command such as CLIENT has its time attributed to its subcommands.
     const { flags, fullName, group, name, run, serve } = scene.table.byNumber[number]!
-    // The commands of operators are no load either. Nor are sub-commands about the server, such as MEMORY STATS.
+    // Admin commands and server subcommands such as MEMORY STATS are not application load, so they are skipped too.
     const isOfOperators =
       (flags & ADMIN) !== 0 || (fullName !== name && (group === 'server' || group === 'cluster'))
     if ((run === undefined && serve === undefined) || isOfOperators) return []
@@ -61,7 +61,7 @@ function durations(scene: Scene): Sample[] {
   })
 }
 
-/** From a quarter of a millisecond to a second, two steps in each doubling. */
+/** From 0.25 ms to 1 s, with two buckets per doubling. */
 const ANSWER_STEPS_US: readonly number[] = Array.from({ length: 25 }, (_, step) => boundUs(16 + step))
 
 function answerTimes({ node }: Scene): Sample[] {

@@ -1,15 +1,16 @@
 /**
- * Idle memory [Machine]: releases memory that this process holds for long values and no longer uses. V8 collects garbage when
- * something is allocated, so a node that is idle after a few large requests would stay as large as it was.
+ * Releases memory that was allocated for large values and is no longer used. V8 only collects garbage on allocation, so
+ * a node that goes idle after a few large requests would otherwise never shrink.
  *
- *   every LOOK_MS: release buffers and store segments that were not used since the last check. Memory outside the heap that has
- *   grown by GARBAGE_BYTES, and is neither the store's nor kept buffers, is probably garbage: collect it while this memory is
- *   idle and the event loop is not behind. The longer ago the last collection was, the less growth is enough.
+ * Every CHECK_INTERVAL_MS, pooled buffers and store segments that were unused since the last check are released. If the
+ * remaining off-heap memory (excluding the store and the pool) has grown by GARBAGE_BYTES, it is probably garbage. A
+ * collection is then forced, provided that this memory is stable and the event loop is not lagging. The growth
+ * threshold decreases with the time since the last collection.
  *
- * Idle means that this memory has not changed since the last check. While it changes V8 collects by itself, in steps of 5 to
- * 20 ms; a collection from here stops the node for most of its duration.
+ * Stable means unchanged since the last check. While the memory is changing, V8 collects on its own in increments of 5
+ * to 20 ms, whereas a forced collection blocks the node for most of its duration.
  *
- * Memory that remains after a collection is in use, and does not count as garbage again.
+ * Memory that survives a collection is in use and becomes the new baseline.
  */
 import { dropIdleLarge } from '../../resp/index.ts'
 import type { Pressure } from '../scheduling/pressure.ts'
@@ -17,7 +18,7 @@ import type { Pressure } from '../scheduling/pressure.ts'
 const LOOK_MS = 5000
 const GARBAGE_BYTES = 64 * 2 ** 20
 const GARBAGE_BYTES_MIN = 8 * 2 ** 20
-/** Small requests change no more than this between two checks. */
+/** Largest change between two checks that still counts as stable. Small requests stay below it. */
 const CHANGE_BYTES_AT_REST = 2 ** 20
 
 export interface IdleMemoryPorts {

@@ -1,6 +1,6 @@
 /**
- * Node [Machine]: builds all parts of one node from its configuration and its ports, and connects them in a fixed order. The
- * simulator and main build the same node.
+ * Builds all components of a node from its configuration and I/O ports, and wires them together in a fixed order. The
+ * simulator and the real server build the same node.
  */
 
 import {
@@ -55,15 +55,15 @@ import { TracedConnection } from './traced-connection.ts'
 
 /** Share of a cycle that active expiry may take, and what each step of `active-expire-effort` adds, as in Redis. */
 const [EXPIRE_SHARE, EXPIRE_SHARE_STEP] = [0.25, 0.02]
-/** As in Redis: a lower `maxmemory-clients` would close the operator who wants to raise it. */
+/** Lower bound for `maxmemory-clients`, as in Redis. A smaller limit would disconnect the operator trying to raise it. */
 const CLIENTS_BYTES_MIN = 128 * 1024
-/** Interval of the steps that free the memory of removed collections, while there is any. */
+/** Interval between lazy-free steps while deleted collections are waiting to be freed. */
 const FREEING_MS = 4
-/** Above maxmemory, entries are evicted in small steps that no client notices. */
+/** Above maxmemory, entries are evicted in small steps to avoid latency spikes. */
 const EVICTIONS_PER_STEP_MAX = 128
 const EVICTING_MS = 2
 
-/** The same for all nodes of a process. */
+/** Shared by all nodes in the process. */
 let commandTable: CommandTable | undefined
 
 export class Node {
@@ -86,7 +86,7 @@ export class Node {
   readonly serverLimits = defaultServerLimits()
   /** Time between two cycles: 1000 / hz. */
   cycleMs = 100
-  /** Time until the next cycle: longer while idle, when a cycle finds no work but still wakes the process. */
+  /** Time until the next cycle. Longer while idle, to avoid needless wakeups. */
   #cycleGapMs = 100
   #commandsSeen = 0
   /** Shared by all connections of a class, so that CONFIG SET reaches them all. */
@@ -152,7 +152,7 @@ export class Node {
     })
   }
 
-  /** Opens the session of a new client, and the conversation that receives its requests. */
+  /** Creates the session for a new client and returns the handler for its requests. */
   converse(connection: Connection): ClientConversation {
     const { state, dispatch, executor, outputLimits, space } = this
     const traced =
@@ -207,7 +207,7 @@ export class Node {
     this.executor.beginTurn(nowMs)
     this.eviction.refresh(nowMs)
     if (space.isExpirySuspended) this.lookAtImport(nowMs)
-    // As in Redis, the data stays as it is during CLIENT PAUSE.
+    // As in Redis, the dataset must not change during CLIENT PAUSE.
     if (state.isActiveExpireOn && state.pausedUntilMs <= monotonicMs) {
       const startUs = state.ports.monotonicUs()
       const share = EXPIRE_SHARE + EXPIRE_SHARE_STEP * (state.config.number('active-expire-effort') - 1)
@@ -235,7 +235,7 @@ export class Node {
     pressure.expectCycle(this.#nextCycleMs())
   }
 
-  /** Applies the directive maxmemory-clients, whose number is negative for a percentage. */
+  /** Enforces maxmemory-clients. A negative value is a percentage of maxmemory. */
   #evictClients(): void {
     const { clients, config, connectionStats, log } = this.state
     const given = config.number('maxmemory-clients')
@@ -252,7 +252,7 @@ export class Node {
     for (const { connection } of evicted) connection.destroy('killed')
   }
 
-  /** Applies the directive import-until. */
+  /** Suspends or resumes expiry according to the import-until directive. */
   lookAtImport(nowMs: number): void {
     const { space, state } = this
     const isImporting = nowMs < state.config.number('import-until')
@@ -265,9 +265,12 @@ export class Node {
     )
   }
 
-  /** Expiry, eviction and blocked clients wait for the end of a long script, and of loading. That delay is no lag of the event loop. */
+  /**
+   * Replaces the normal cycle during a long script or while loading, when expiry, eviction and blocked clients must
+   * wait. The pause does not count as event loop lag.
+   */
   #onPausedCycle(): void {
-    // Clients that wait for the users of the mesh get their error in time.
+    // Lets clients that are waiting for the mesh's ACL users time out.
     if (this.state.disk?.isLoading) this.dispatch.releaseLogins()
     const { log, ports, pressure } = this.state
     log.onTick()
@@ -278,7 +281,10 @@ export class Node {
     return dueMs(this.state.ports.monotonicUs() / 1000, this.#cycleGapMs)
   }
 
-  /** Longer if no command ran since the last cycle, no client waits, and nothing expires before the next cycle. */
+  /**
+   * Returns the delay until the next cycle. It is longer if no command ran since the last cycle, no client is waiting,
+   * and nothing is about to expire.
+   */
   #gapAfter(nowMs: number): number {
     const { clients, pausedUntilMs, ports, idleMode, statistics, waiters } = this.state
     const hasWork = statistics.commandsProcessed !== this.#commandsSeen || waiters.count !== 0
@@ -291,7 +297,7 @@ export class Node {
     return calmMs > this.cycleMs * 2 ? this.cycleMs * 2 : this.cycleMs
   }
 
-  /** Applies the directive notify-keyspace-events. */
+  /** Applies the notify-keyspace-events directive. */
   setEventFlags(flags: number): void {
     const { space, state } = this
     state.notifyFlags = flags
@@ -333,9 +339,9 @@ export class Node {
 }
 
 /**
- * Receives the requests of one client connection, and begins and ends the turns of all parts that work on the reply. It is a
- * class because object literals made for each connection would differ in shape, and every request would pay for slower member
- * lookups.
+ * Handles the requests of one client connection, and notifies the components involved at the start and end of each turn
+ * (the requests processed in one go). It is a class because per-connection object literals would have different V8
+ * shapes, which would slow down property access on every request.
  */
 class ClientConversation implements Conversation {
   readonly #session: Session

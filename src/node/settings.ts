@@ -1,6 +1,6 @@
 /**
- * Settings [Table]: which part of the node reads which directive. Applied once at start and again after each CONFIG SET, so
- * no hot path reads the configuration.
+ * Maps directives to the components that use them. Values are applied at startup and after each CONFIG SET, so hot
+ * paths never read the configuration.
  */
 import { keptBytesMax, limitLargePool, type OutputLimits, type ServerLimits } from '../../resp/index.ts'
 import { shareOf } from '../config/container-memory.ts'
@@ -13,7 +13,7 @@ import type { Keyspace } from '../store/keyspace.ts'
 import type { Defragmentation } from '../store/memory/defragmentation.ts'
 import { carriedBytesMax } from '../transport/frame.ts'
 
-/** The parts of a node that directives change. */
+/** The node components that directives configure. */
 export interface AdjustedNode {
   readonly state: NodeState
   readonly space: Keyspace

@@ -1,10 +1,11 @@
 /**
- * Produces one RDB file of the whole mesh for a client of this node: the mechanism behind SYNC, and so behind `redis-cli --rdb` and
- * `hypercache export`.
+ * Streams an RDB file of the whole mesh to a client of this node. This implements SYNC, and therefore `redis-cli --rdb`
+ * and `hypercache export`.
  *
- * It reads the snapshot of one primary after the other, until it has all slots. While all slots are together there is only one, so
- * the file is one point in time. It asks for the next chunk only when the client has room, so this node holds a few megabytes at
- * most. The end marker and the checksum come last: the output of a failed export is never a valid file.
+ * It reads a snapshot from each primary in turn until all slots are covered. In single-primary mode there is only one,
+ * so the file reflects a single point in time. The next chunk is only requested when the client has drained enough
+ * output, so this node buffers a few megabytes at most. The EOF marker and checksum come last, so a failed export never
+ * produces a valid file.
  */
 import { CONSISTENCY_FIELD, RdbFileWriter } from '../rdb/rdb-file.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'

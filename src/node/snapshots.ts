@@ -1,6 +1,6 @@
 /**
- * The point-in-time snapshots that are open on this node, and their limits. The keyspace calls its snapshot hooks only while there
- * is one, so writes pay nothing otherwise.
+ * Manages the point-in-time snapshots open on this node and enforces their limits. The keyspace only calls the snapshot
+ * hooks while one is open, so writes have no overhead otherwise.
  */
 import { shareOf } from '../config/index.ts'
 import { KeyspaceSnapshot, OVERFLOW, type SnapshotChunk } from '../rdb/keyspace-snapshot.ts'
@@ -20,8 +20,9 @@ export interface SnapshotReader {
 
 export interface SnapshotSource {
   /**
-   * Opens a snapshot of the first wanted slot, and of all other wanted slots that have the same primary. If all slots are wanted, it
-   * also holds the function libraries. `done` gets the reader or an error, perhaps within the call.
+   * Opens a snapshot of the first requested slot and all other requested slots with the same primary. If all slots are
+   * requested, it also includes the function libraries. `done` receives the reader or an error, and may be called
+   * synchronously.
    */
   open(wanted: Uint8Array, done: (reader: SnapshotReader | string) => void): void
 }
@@ -59,7 +60,7 @@ export class Snapshots implements SnapshotHooks, SnapshotSource {
 
   constructor(node: NodeState) {
     this.#node = node
-    // Each run has other ids, so that a reader from before a restart cannot continue with another snapshot.
+    // Ids differ between runs, so that a reader from before a restart cannot resume with an unrelated snapshot.
     this.#lastId = Number.parseInt(node.runId.slice(0, 8), 16)
     const followMemory = (): void => {
       this.limits.bytesMax = shareOf(node.config.memoryBytes, 1 / 8, 256 * 2 ** 20)

@@ -1,10 +1,10 @@
 /**
- * Traced connection [Machine]: the connection of a client while tracing is on. It starts a span for each sampled request, and
- * ends the span when the reply is known. Every late reply passes here, so the parts that make replies know nothing of spans:
+ * The client connection used while tracing is on. It starts a span for each sampled request and ends it once the reply
+ * is known. All deferred replies pass through here, so the code that produces them needs no knowledge of spans.
  *
- *   the request has written its reply            -> the span ends at once
- *   its reply waits in or behind an open place   -> it ends when that place is filled
- *   it has blocked the connection                -> it ends when the connection goes on
+ *   the request wrote its reply                      -> the span ends immediately
+ *   its reply is in or behind an open placeholder    -> it ends when the placeholder is filled
+ *   it blocked the connection                        -> it ends when the connection resumes
  */
 import type { Args, Connection } from '../../resp/index.ts'
 import { MAY_REPLICATE, READONLY, WRITE } from '../commands/command.ts'
@@ -19,9 +19,9 @@ import { traceIdOf } from '../tracing/traceparent.ts'
 interface TracedRequest {
   readonly span: Span
   readonly row: CommandRow
-  /** Where its reply begins in the session's writer. */
+  /** Offset of the reply in the session's writer. */
   replyStart: number
-  /** The distance from the reserved place to its reply; -1: it waits for no place. */
+  /** Distance from the placeholder to the reply, or -1 if the request is not waiting on a placeholder. */
   distance: number
   error: string | undefined
 }
@@ -30,7 +30,7 @@ export class TracedConnection extends ClientConnection implements SessionTracer 
   readonly #spans: Spans
   readonly #table: CommandTable
   readonly #log: Log
-  /** The request that runs, or that blocks the connection. */
+  /** The request that is running or blocking the connection. */
   #request: TracedRequest | null = null
   #isRunning = false
   readonly #byPlace = new Map<number, TracedRequest[]>()
@@ -48,7 +48,7 @@ export class TracedConnection extends ClientConnection implements SessionTracer 
 
   beforeRequest(session: Session, args: Args): void {
     this.#isRunning = true
-    // A parked request comes a second time.
+    // A parked request is dispatched again and keeps its span.
     if (this.#request === null && this.#spans.samples(session.traceparent)) this.#start(session, args)
   }
 
@@ -130,7 +130,7 @@ export class TracedConnection extends ClientConnection implements SessionTracer 
     else others.push(request)
   }
 
-  /** Ends the span of the present request, or leaves that until its place is filled. */
+  /** Ends the current request's span, unless it is blocked or waiting on a placeholder. */
   #settle(): void {
     const request = this.#request
     if (request === null) return
@@ -165,7 +165,7 @@ function rowOf(table: CommandTable, args: Args): CommandRow | undefined {
   return hasSubcommand ? row.subrows.get(args.text(1).toLowerCase()) : row
 }
 
-/** Commands that work on data. A transaction is one span: that of its EXEC. */
+/** Only data commands are traced. A transaction gets a single span, for its EXEC. */
 function isTraced(row: CommandRow, session: Session): boolean {
   if (session.transaction !== null) return row.name === 'exec'
   return (row.flags & (READONLY | WRITE | MAY_REPLICATE)) !== 0 || row.script !== undefined

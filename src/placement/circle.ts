@@ -1,38 +1,39 @@
 /**
- * Circle [Rule]: every member's points on the circle of slots, and which members are near each slot.
+ * Builds the consistent-hash ring: places each member's points (virtual nodes) on the ring of slots, and finds the
+ * candidate owners near each slot.
  *
- * The circle is cut at every point into stretches, and those into pieces of a few slots. The walk goes round it
- * backwards and keeps a list of members: a passed point moves its member to the front. So the list is always ordered by
- * the distance to each member's next point ahead, and each piece takes its candidates from the front. So that owners
- * can be spread, no zone or data centre may fill a piece's candidates alone.
+ * The ring is split at every point into ranges, and those into chunks of a few slots. The builder walks the ring
+ * backward with a move-to-front list of members: passing a point moves its member to the front. The list is therefore
+ * always sorted by the distance to each member's next point, and each chunk takes its candidates from the front.
+ * Candidates are capped per zone and data center, so that owners can be spread across them.
  *
- *       ...ccc.bbbbb.a.cccccc.aa...     the point that ends a stretch belongs to the nearest member;
- *             c     b a      c  a       the members that come next own the copies
+ *       ...ccc.bbbbb.a.cccccc.aa...     the point that ends a range belongs to the nearest member;
+ *             c     b a      c  a       the following members hold the other copies
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { hashText } from '../store/xxhash.ts'
 import { evenLevel, type Topology, zonesOfDc } from './topology.ts'
 
-/** Slots of a piece, which changes its owners as a whole. */
+/** Maximum slots per chunk. All slots in a chunk have the same owners. */
 const PIECE_SLOTS_MAX = 4
-/** Candidates of a piece beyond its owners: they replace members that have their share already. */
+/** Extra candidates per chunk, which substitute for members that already have their share. */
 const SPARE_CANDIDATES = 5
-/** Candidates for every owner where there are several zones. */
+/** Candidates per copy when there are multiple zones. */
 const CANDIDATES_PER_COPY = 4
-/** Hash units in a slot. */
+/** Hash values per slot. */
 const SLOT_SPAN = 2 ** 32 / SLOT_COUNT
-/** All points of all members; beyond it every member has proportionally fewer. */
+/** Limit on the total number of points. Beyond it, each member's count is scaled down. */
 const POINTS_MAX = 2 ** 20
 
 export interface Circle {
   readonly pieceCount: number
-  /** By piece: its first slot and how many slots it has. */
+  /** First slot and slot count of each chunk. */
   readonly firstSlots: Uint16Array
   readonly slotCounts: Uint8Array
-  /** Candidates of each piece; those of piece p begin at p * candidateCount, nearest first. */
+  /** Candidates per chunk. Those of chunk i start at i * candidateCount, nearest first. */
   readonly candidateCount: number
   readonly candidates: Uint16Array
-  /** From the middle of the piece clockwise to the candidate's next point, in slots. */
+  /** Clockwise distance in slots from the middle of the chunk to the candidate's next point. */
   readonly distances: Float64Array
 }
 
@@ -55,7 +56,7 @@ function pointsOf({ ids, weights }: Topology, virtualNodes: number): Points {
   const counts = Array.from(weights, (weight) => Math.max(1, Math.floor(weight * perWeight + 0.5)))
   const total = counts.reduce((sum, count) => sum + count, 0)
   const owners = new Uint16Array(total)
-  // Hash and number in one float64, so that the sort compares plain numbers; equal hashes are sorted by member.
+  // Pack the hash and point index into one float64 for a fast numeric sort. Equal hashes are ordered by member.
   const keys = new Float64Array(total)
   let point = 0
   for (const [member, id] of ids.entries()) {
@@ -76,14 +77,14 @@ function pointsOf({ ids, weights }: Topology, virtualNodes: number): Points {
   return { members, positions }
 }
 
-/** One walk round the circle, from the last slot to the first. */
+/** Builds the ring in one walk from the last slot to the first. */
 class Round {
   readonly #topology: Topology
   readonly #points: Points
-  /** Linked list of members by distance ahead; the entry after the last member is its head. */
+  /** Linked list of members, ordered by distance to their next point. The extra last entry is the list head. */
   readonly #next: Int32Array
   readonly #previous: Int32Array
-  /** By member: position of its next point ahead. */
+  /** Position of each member's next point. */
   readonly #ahead: Float64Array
   readonly #zoneLimits: Uint16Array
   readonly #dcLimit: number
@@ -122,7 +123,7 @@ class Round {
     this.#distances = new Float64Array(piecesMax * this.#candidateCount)
   }
 
-  /** How many candidates of a piece the limits allow. */
+  /** The maximum number of candidates per chunk that the zone and data center limits allow. */
   #candidatesAtMost(): number {
     const { zoneDcs, zoneSizes, dcSizes } = this.#topology
     const fill = dcSizes.map(() => 0)
@@ -191,7 +192,10 @@ class Round {
   }
 }
 
-/** Candidates per zone: a data centre at its limit has enough of them, in enough zones, for all copies it may hold. */
+/**
+ * Returns the candidate limit for each zone, chosen so that a data center at its own limit has enough candidates, in
+ * enough zones, for all the copies it may hold.
+ */
 function zoneLimits(topology: Topology, copies: number, dcLimit: number): Uint16Array {
   const limits = new Uint16Array(topology.zoneSizes.length)
   const dcLevel = evenLevel(topology.dcSizes, copies)

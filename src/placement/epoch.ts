@@ -1,6 +1,6 @@
 /**
- * Placement epoch [Rule]: how far a mesh has come in its switches between the two placements (placement-switch.ts).
- * The number only rises, and goes round through four phases.
+ * The placement epoch tracks a mesh's switches between single-primary and sharded mode (placement-switch.ts). Its
+ * number increases monotonically and cycles through four phases.
  */
 export const PHASES = ['together', 'spreading', 'spread', 'gathering'] as const
 
@@ -8,7 +8,7 @@ export type Phase = (typeof PHASES)[number]
 
 export interface Epoch {
   readonly number: number
-  /** The term under which one primary held all slots at the last switch; 0: there was none. */
+  /** The term in which a single primary held all slots during the last switch, or 0 if there has been none. */
   readonly term: number
 }
 
@@ -19,12 +19,12 @@ export function phaseOf({ number }: Epoch): Phase {
   return PHASES[number % PHASES.length]!
 }
 
-/** Between two placements: one primary holds all slots, and runs no request. */
+/** True during a switch, when one primary holds all slots and runs no requests. */
 export function isSealed({ number }: Epoch): boolean {
   return number % 2 === 1
 }
 
-/** A seal keeps the tails of the placement before it. */
+/** True if all slots share one tail of uncommitted writes. A sealed epoch keeps the tails of the preceding mode. */
 export function hasJointTail({ number }: Epoch): boolean {
   return number % PHASES.length < PHASES.indexOf('spread')
 }

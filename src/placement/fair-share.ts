@@ -1,13 +1,13 @@
 /**
- * Fair share [Rule]: how many copies of an average slot each member should hold. Shares follow the weights, but no
- * member holds two copies of one slot, and no zone or data centre holds more or fewer than an even spread allows. What
- * a limit takes from one member goes to the others by weight (water filling).
+ * Computes each member's fair share: the average number of copies per slot that it should hold. Shares are proportional
+ * to weight, except that no member holds two copies of a slot and copies are spread evenly over zones and data centers.
+ * Any excess over a limit is redistributed to the other members by weight (water-filling).
  */
 import { evenLevel, type Topology, zonesOfDc } from './topology.ts'
 
 const HALVINGS = 100
 
-/** By member number; their sum is `copies`. */
+/** Returns the shares, indexed by member number. They sum to `copies`. */
 export function fairShares(topology: Topology, copies: number): Float64Array {
   const shares = new Float64Array(topology.ids.length)
   const numbers = [...topology.ids.keys()]
@@ -38,7 +38,10 @@ function weightOf(topology: Topology, isCounted: (member: number) => boolean): n
   return sum
 }
 
-/** Shares of evenly filled groups in `count` copies of a slot; a fraction mixes the limits of both whole numbers. */
+/**
+ * Divides `count` copies of a slot among evenly filled groups. For a fractional count, the limits are interpolated
+ * between the adjacent integers.
+ */
 function evenShares(sizes: readonly number[], weights: readonly number[], count: number): Float64Array {
   const whole = Math.floor(count)
   const part = count - whole

@@ -1,6 +1,6 @@
 /**
- * Known placements [Machine]: keeps the last few placements. A placement is a pure function of its members and takes
- * milliseconds to compute. Members that leave and return need the same ones again, and so do nodes of one process.
+ * An LRU cache of placements. A placement is a pure function of its members and takes milliseconds to compute. The same
+ * placements recur when members leave and rejoin, and across nodes in one process.
  */
 import type { Placement, PlacementMember } from './placement.ts'
 import { placementOf, type RingOptions, withRules } from './ring.ts'
@@ -9,7 +9,7 @@ const KEPT_MAX = 16
 
 export class KnownPlacements {
   readonly counters = { known: 0, made: 0 }
-  /** In the order of their last use. */
+  /** Least recently used first. */
   readonly #byName = new Map<string, Placement>()
 
   of(members: readonly PlacementMember[], options: RingOptions): Placement {
@@ -17,7 +17,7 @@ export class KnownPlacements {
     let placement = this.#byName.get(name)
     if (placement === undefined) {
       this.counters.made++
-      // A ring that was computed before a switch serves after it.
+      // The epoch does not affect the owners, so a ring computed before a switch is reused after it.
       placement = options.epoch
         ? withRules(this.of(members, { ...options, epoch: 0 }), options)
         : placementOf(members, options)

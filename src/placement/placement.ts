@@ -1,8 +1,7 @@
 /**
- * Placement [Data]: which members own each of the 16384 slots, in rank order: rank 0 is the primary, the others hold
- * the copies. Members that hold no data do not appear; whether a member is alive does not matter. A member's number is
- * its index among the sorted ids, valid within one placement only. Two nodes with equal fingerprints agree on every
- * owner of every key.
+ * The table of owners for each of the 16384 slots, in rank order: rank 0 is the primary and the rest are replicas.
+ * Members that hold no data are omitted, and liveness is not considered. A member's number is its index in the sorted
+ * ids, and is only valid within one placement. Two nodes with equal fingerprints agree on every owner of every key.
  */
 import { Buffer } from 'node:buffer'
 import { IS_BIG_ENDIAN } from '../../resp/index.ts'
@@ -11,17 +10,17 @@ import { fingerprintOf } from '../store/xxhash.ts'
 
 export interface PlacementMember {
   readonly id: string
-  /** Its share of the data relative to other members; 1 is an ordinary member, 0 holds no data. */
+  /** Relative share of the data. The default is 1, and a member with weight 0 holds no data. */
   readonly weight: number
-  /** The owner with the lowest value is ranked first, 0 last. Equal ones share the slots; the default is 1. */
+  /** The owner with the lowest value ranks first, except that 0 ranks last. Ties share the slots. Defaults to 1. */
   readonly priority?: number
-  /** The part of its data centre that fails together; empty when unknown. */
+  /** Failure domain within the data center. Empty if unknown. */
   readonly zone: string
-  /** Its data centre; empty when unknown. */
+  /** Data center. Empty if unknown. */
   readonly dc: string
 }
 
-/** Slots in a row whose owners are the same members in the same order. */
+/** Consecutive slots with the same owners in the same order. */
 export interface OwnedRange {
   readonly start: number
   /** The last slot of the range. */
@@ -37,7 +36,7 @@ export class Placement {
   readonly copies: number
   /** Member numbers: the owner of rank r of slot s is at s * copies + r. */
   readonly owners: Uint16Array
-  /** What else two nodes must agree on: the key groups, and the epoch. */
+  /** Additional fingerprint input that nodes must agree on: the key groups and the epoch. */
   readonly #rules: string
   #fingerprint: number | undefined
   readonly #numbers: ReadonlyMap<string, number>
@@ -61,7 +60,7 @@ export class Placement {
     return this.copies === 0
   }
 
-  /** The member's number, -1 for one that holds no data. */
+  /** Returns the member's number, or -1 if it holds no data. */
   numberOf(id: string): number {
     return this.#numbers.get(id) ?? -1
   }
@@ -119,9 +118,10 @@ interface Table {
 const BLOCK_SLOTS = 256
 
 /**
- * Finds how far adjacent slots have the same owners. Small meshes have few long ranges, so work that is done by range instead of
- * by slot lets their nodes start much sooner: code that runs only once is not optimised. The first slot after `start` with other
- * owners or another order of them; `limit` at most.
+ * Returns the first slot after `start` whose owners or their order differ, capped at `limit`.
+ *
+ * Small meshes have a few long ranges. Working per range instead of per slot speeds up startup considerably, because V8
+ * does not optimize code that runs only once.
  */
 export function rangeEnd(table: Table, start: number, limit = SLOT_COUNT): number {
   const { copies, owners } = table
@@ -135,7 +135,7 @@ export function rangeEnd(table: Table, start: number, limit = SLOT_COUNT): numbe
   return limit
 }
 
-/** Does each slot of the block that begins at `first` have the owners of the slot before it? */
+/** True if every slot in the block starting at `first` has the same owners as the preceding slot. */
 function isBlockAlike({ copies, owners }: Table, first: number): boolean {
   const rowBytes = copies * owners.BYTES_PER_ELEMENT
   const length = Math.min(BLOCK_SLOTS, SLOT_COUNT - first) * rowBytes

@@ -1,7 +1,7 @@
 /**
- * Plan [Rule]: the difference between two placements: ranges of slots with their owners before and after, which members
- * gain a copy, from which they can fetch it, and which may drop theirs. A mere change of rank is in the plan too: no
- * copy moves, but the primary may change. Members are named by id, because their numbers differ between placements.
+ * Computes the difference between two placements: slot ranges with their old and new owners, which members gain a copy,
+ * where they can fetch it, and which may drop theirs. Rank-only changes are included too: they move no data, but may
+ * change the primary. Members are identified by id, because their numbers differ between placements.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { type Placement, rangeEnd } from './placement.ts'
@@ -10,7 +10,7 @@ export interface PlanRange {
   readonly start: number
   /** The last slot of the range. */
   readonly end: number
-  /** In rank order. New owners can copy from the owners before, best first. */
+  /** Owners in rank order. New owners can copy from the previous ones, in this order of preference. */
   readonly before: readonly string[]
   readonly after: readonly string[]
   /** Members that own the slots now and did not before. */

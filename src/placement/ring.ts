@@ -1,14 +1,16 @@
 /**
- * Ring [Rule]: computes which members own which slots: a pure function of the set of members, the same on every node.
+ * Assigns slots to members by consistent hashing. The result is a pure function of the member set, so it is the same on
+ * every node.
  *
- * A slot belongs to the members whose points come next on the circle, other data centres and zones first. This alone is
- * uneven by 1 / sqrt(points). So a member beyond its fair share is treated as farther away, everywhere by the same
- * factor, until the copies of all are within bounds. Then runs.ts chooses the primaries among the owners of each slot.
+ * A slot belongs to the members whose points (virtual nodes) follow it on the ring, preferring distinct data centers
+ * and zones. This alone leaves an imbalance of about 1 / sqrt(points). To correct it, all distances to an overloaded
+ * member are scaled up by one factor, until every member's load is within bounds. runs.ts then picks each slot's
+ * primary from its owners.
  *
- * How many points: with c copies a member has c * points places that come and go independently. More of them make the
- * ring itself more even, and a join then moves less beyond what the new member must get: at 50 members 1.17 times the
- * minimum on average for 384 such places, 1.07 for 672. But CLUSTER SLOTS grows as well: up to points * members ranges.
- * The choice of a slot's primary moves no copy. So adjacent slots can share their primary, and CLUSTER NODES stays short.
+ * Choosing the number of points: with c copies, a member owns c * points arcs, which it gains and loses independently.
+ * More arcs make the ring more even, so a join moves less excess data: with 50 members, on average 1.17 times the
+ * minimum for 384 arcs and 1.07 times for 672. The cost is a larger CLUSTER SLOTS reply, of up to points * members
+ * ranges. Choosing a primary moves no data, so adjacent slots can share one, which keeps CLUSTER NODES short.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { type Circle, circleOf } from './circle.ts'
@@ -21,15 +23,15 @@ import { togetherPlacement } from './together.ts'
 import { type Topology, topologyOf } from './topology.ts'
 
 export interface RingOptions {
-  /** Owners of every slot. */
+  /** Number of owners per slot. */
   readonly replicationFactor: number
-  /** Points of a member of weight 1. The same on every node. */
+  /** Ring points for a member of weight 1. Must be the same on every node. */
   readonly virtualNodes?: number
-  /** All slots have the same owners (together.ts). The members must then be given by age, the oldest first. */
+  /** If true, all slots have the same owners (together.ts), and the members must be ordered oldest first. */
   readonly isTogether?: boolean
-  /** The patterns of `key-groups`. They change no owner, only the fingerprint. */
+  /** The `key-groups` patterns. They only affect the fingerprint. */
   readonly keyGroups?: readonly string[]
-  /** The number of the epoch (epoch.ts). It too changes only the fingerprint. */
+  /** The epoch number (epoch.ts). It only affects the fingerprint. */
   readonly epoch?: number
 }
 
@@ -38,12 +40,13 @@ const PLACES_PER_MEMBER = 672
 /** How far a member's number of copies may be from its fair share, as a fraction of it. */
 const LOAD_BOUND = 0.05
 const PRIMARY_BOUND = 0.02
-/** Fraction of a bound that is aimed at: the rest is room for whole pieces. */
+/** Balancing targets this fraction of the bound, leaving slack because chunks are assigned whole. */
 const AIM = 0.92
 
 /**
- * From three copies on the points stay the same, so a step of the replication factor adds or removes one owner of a slot. Other points
- * would also replace owners: copies would move for nothing, and writes in flight would find no quorum.
+ * The count is constant for replication factors of three or more, so changing the factor by one only adds or removes
+ * one owner per slot. Different points would also replace owners: data would move needlessly, and in-flight writes
+ * would fail to reach a quorum.
  */
 export function defaultVirtualNodes(replicationFactor: number): number {
   return Math.floor(PLACES_PER_MEMBER / Math.min(replicationFactor, 3))
@@ -53,7 +56,7 @@ export function placementOf(members: readonly PlacementMember[], options: RingOp
   return withRules(plainPlacementOf(members, options), options)
 }
 
-/** The same owners, with the fingerprint for these options. */
+/** Returns a placement with the same owners, whose fingerprint also covers the key groups and epoch. */
 export function withRules(plain: Placement, options: RingOptions): Placement {
   const rules = [...(options.keyGroups ?? []), ...(options.epoch ? [`{${options.epoch}}`] : [])].join(' ')
   return plain.isEmpty ? plain : new Placement(plain.members, plain.copies, plain.owners, rules)
@@ -71,7 +74,7 @@ function plainPlacementOf(members: readonly PlacementMember[], options: RingOpti
   const copies = Math.min(replicationFactor, topology.ids.length)
   if (copies === 0) return new Placement([], 0, new Uint16Array(0))
   if (topology.ids.length === 1) return new Placement(topology.ids, 1, new Uint16Array(SLOT_COUNT))
-  // If every member owns every slot, there is nothing to choose on the circle.
+  // If every member owns every slot, no ring is needed.
   if (copies === topology.ids.length) return rankedInRuns(undividedStretches(copies), topology)
   const circle = circleOf(topology, copies, virtualNodes)
   const spread = balancedSpread(circle, topology, copies, copies === 1 ? PRIMARY_BOUND : LOAD_BOUND)
@@ -90,8 +93,8 @@ function rankedInRuns(stretches: Stretches, topology: Topology): Placement {
 function balancedSpread(circle: Circle, topology: Topology, copies: number, loadBound: number): Spread {
   const spread = new Spread(circle, topology, copies)
   const shares = fairShares(topology, copies)
-  // Distances are nearly exponential. So when the factor of a member grows by 1 %, its load falls by about
-  // (1 - p)(1 + p/2 + p^2/3) %, where p is the fraction of all slots that the member owns.
+  // Distances are roughly exponentially distributed. When a member's factor grows by 1%, its load therefore falls by
+  // about (1 - p)(1 + p/2 + p^2/3)%, where p is the fraction of all slots that it owns.
   const slopes = shares.map((share) => Math.max(0.04, (1 - share) * (1 + share / 2 + (share * share) / 3)))
   balance({
     shares: shares.map((share) => share * SLOT_COUNT),
@@ -105,9 +108,9 @@ function balancedSpread(circle: Circle, topology: Topology, copies: number, load
 }
 
 const COMMON_ROUNDS = 16
-/** After this many rounds, the best round counts. */
+/** After this many rounds, the best result so far is used. */
 const ROUNDS_MAX = 64
-/** Rounds with full steps; later steps get smaller and smaller. */
+/** Number of rounds at the full step size, after which it decays. */
 const FULL_ROUNDS = 8
 const STEP = 0.7
 const LAST_STEP = 0.25
@@ -117,29 +120,31 @@ const FACTOR_MAX = 64
 const SLACK_SLOTS = 1
 
 interface Scales {
-  /** By member: slots it should have. */
+  /** Target slot count per member. */
   readonly shares: Float64Array
-  /** By member: slots it has; `weigh` computes them for the factors given. */
+  /** Current slot count per member, as set by `computeLoads`. */
   readonly loads: Float64Array
   weigh(factors: Float64Array): void
-  /** By member: by what fraction its load falls when its factor grows by a small fraction. */
+  /** Per member, the relative drop in load for a small relative increase in its factor. */
   readonly slopes: Float64Array
-  /** The aim, and what is good enough to stop: fractions of the share above or below it. */
+  /** The target deviation, and the deviation that is good enough to stop, both as fractions of the share. */
   readonly aim: number
   readonly bound: number
 }
 
 /**
- * Finds the factors at which every member has its fair share of slots, or nearly.
+ * Finds distance factors that give every member approximately its fair share of slots.
  *
- * A member with too many slots gets a larger factor and seems farther away; a member with too few gets a smaller one. A
- * member within the bound drifts back to 1, the pure ring. The factors hold for the whole circle and are computed from
- * 1 every time. So the result depends on the members alone, and changes little when they change little; a load limit on
- * each arc would cascade instead. Steps shrink. In the end only members still beyond the bound are adjusted, so that
- * the jitter of the others (a piece changes hands as a whole) cannot keep pushing them out again. It uses only
- * multiplications and divisions, which every machine rounds alike.
+ * An overloaded member gets a larger factor and appears farther away, an underloaded one gets a smaller factor, and a
+ * member within the bound drifts back to 1 (the unmodified ring). Factors apply to the whole ring and always start from
+ * 1, so the result depends only on the members, and a small membership change has a small effect. Per-arc load limits
+ * would cascade instead.
  *
- * Returns once `loads` holds the best distribution found.
+ * The step size decays. The final rounds only adjust members that are still out of bounds, so that jitter from the
+ * others (chunks move whole) cannot keep pushing them out again. Only basic arithmetic is used, which rounds
+ * identically on every machine.
+ *
+ * On return, `loads` holds the best distribution found.
  */
 function balance(scales: Scales): Float64Array {
   const { loads } = scales
@@ -186,7 +191,10 @@ function touchUp(scales: Scales, factors: Float64Array): void {
   }
 }
 
-/** The factor of a member above the aim grows beyond 1, that of one below it shrinks under 1, all others tend to 1. */
+/**
+ * Raises the factor above 1 for a member over the target range, lowers it below 1 for one under it, and otherwise moves
+ * it toward 1.
+ */
 function nextFactor(scales: Scales, member: number, factor: number, step: number, aim: number): number {
   const excess = scales.loads[member]! / scales.shares[member]! - 1
   const stepHere = step / scales.slopes[member]!
@@ -201,9 +209,9 @@ function changeBy(part: number): number {
 }
 
 /**
- * Corrects the last few primaries, slot by slot. A stretch of the circle changes its primary as a whole at one factor, so a
- * member can stay a little beyond the bound on either side. Here another owner with room becomes primary of single slots. Copies
- * do not move. Members within bounds change only to help others. Changes the ranks in the table and the loads with them.
+ * Corrects any remaining primary imbalance slot by slot. Ranges change primary as a whole, so a member can end up
+ * slightly out of bounds in either direction. This promotes an underloaded owner for individual slots, which moves no
+ * data. Members within bounds only change to correct one that is not. Updates `table` and `loads` in place.
  */
 function evenOutPrimaries(
   table: Uint16Array,
@@ -240,25 +248,26 @@ function promote(table: Uint16Array, start: number, rank: number, loads: Float64
 }
 
 /**
- * The order of a slot's owners after its primary: which one takes over when the primary fails. The slots of each primary are
- * divided among all their other owners, so that a failure does not load one member with everything, but in as few ranges as that
- * allows. From the third rank on, owners follow in the order of ids, starting after the primary, the same for adjacent slots.
+ * Ranks each slot's replicas, which determines who takes over when the primary fails. A primary's slots are divided
+ * among all their other owners, in as few ranges as possible, so that a failure does not shift the entire load to one
+ * member. From the third rank on, owners follow in id order starting after the primary, which keeps adjacent slots
+ * identical.
  */
 class Successors {
   /** Owners in rank order, slot by slot. */
   readonly table: Uint16Array
   readonly #owners: Uint16Array
   readonly #copies: number
-  /** By member: slots it is the primary of. */
+  /** Number of slots for which each member is the primary. */
   readonly #loads: Float64Array
-  /** By primary and successor: slots assigned so far. */
+  /** Slots assigned so far to each (primary, successor) pair. */
   readonly #given = new Map<number, number>()
   #primary = -1
   #successor = -1
-  /** Further consecutive slots that the successor may get. */
+  /** How many more consecutive slots the current successor may receive. */
   #room = 0
 
-  /** `choices`: by stretch, index of the primary among its owners. */
+  /** `choices` holds, for each range, the index of the primary among its owners. */
   constructor(stretches: Stretches, choices: Uint8Array, loads: Float64Array) {
     const { copies, count, firstSlots, owners, slotCounts } = stretches
     const table = new Uint16Array(SLOT_COUNT * copies)
@@ -278,7 +287,10 @@ class Successors {
     }
   }
 
-  /** Keeps the last successor until it has an even part of the primary's slots; then takes the one with the fewest. */
+  /**
+   * Keeps the current successor until it has an even share of the primary's slots, then switches to the one with the
+   * fewest.
+   */
   #follow(primary: number, start: number, slotCount: number): void {
     const goesOn = primary === this.#primary && this.#room > 0 && this.#isOwner(this.#successor, start)
     this.#primary = primary
@@ -310,7 +322,7 @@ class Successors {
     return this.#primary * this.#loads.length + successor
   }
 
-  /** Writes one row of the table, by insertion: there are few owners. */
+  /** Writes one table row. Uses insertion sort, since there are few owners. */
   #rank(primary: number, start: number, row: number): void {
     const { table } = this
     for (let count = 0; count < this.#copies; count++) {
@@ -330,9 +342,8 @@ class Successors {
 }
 
 /**
- * Orders a slot's owners when some should be its primary before others (replica-priority in Redis). No copies move. Owners of
- * equal priority keep the order of the ring, so those with the lowest value share the slots. `priorities`: by member number, the
- * lowest first. Changes the ranks in the table.
+ * Sorts each slot's owners in place by priority, lowest value first (replica-priority in Redis). No data moves. The
+ * sort is stable, so owners tied for the lowest value share the slots. `priorities` is indexed by member number.
  */
 function rankByPriority(table: Uint16Array, copies: number, priorities: Float64Array): void {
   if (priorities.every((priority) => priority === priorities[0])) return

@@ -1,50 +1,52 @@
 /**
- * Runs [Rule]: chooses primaries so that consecutive stretches keep the same primary as long as it owns them. CLUSTER
- * NODES then lists a few long ranges instead of hundreds of short ones. No copy moves for it.
+ * Chooses primaries so that consecutive ranges keep the same primary for as long as it owns them (a run). CLUSTER NODES
+ * then lists a few long ranges instead of hundreds of short ones. No data moves as a result.
  *
- * Every member has a home: its share of the slots, in one range, in the order of the ids. Each slot costs the distance
- * to its primary's home plus that member's price, and each change of primary between stretches costs a toll. One pass
- * finds the cheapest sequence of primaries, which is then read backwards (Viterbi). A member with too many slots gets a
- * higher price, round by round. The rest is evened out where two runs meet: the border moves into the run of the member
- * that has more. Where every member owns every slot (three nodes, three copies), all stay at home: one range per
- * member. It uses only sums, products and quotients, which every machine rounds alike.
+ * Each member has a home range: a contiguous block the size of its share, laid out in id order. A slot costs the
+ * distance to its primary's home range plus a per-member price, and each change of primary between ranges has a fixed
+ * cost. The Viterbi algorithm finds the cheapest sequence of primaries. Prices are raised iteratively for overloaded
+ * members. The remaining imbalance is corrected by moving the boundary between two runs into the run of the more loaded
+ * member.
+ *
+ * If every member owns every slot (such as three nodes with three copies), each gets exactly its home range. Only basic
+ * arithmetic is used, which rounds identically on every machine.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { sharesByWeight } from './fair-share.ts'
 import type { Stretches } from './stretches.ts'
 import type { Topology } from './topology.ts'
 
-/** Cost of a change of primary: as much as eight slots that lie half a circle away from home. */
+/** Cost of changing the primary, equal to eight slots that are half the ring away from the home range. */
 const TOLL = 4 * SLOT_COUNT
 const ROUNDS_MAX = 12
 /** Rounds with full price steps; later steps get smaller. */
 const FULL_ROUNDS = 8
 /** Price increase per round for a member that has twice its share, in slots of distance. */
 const PRICE_STEP = SLOT_COUNT / 20
-/** How near prices, and then borders, must bring each load to its share, as a fraction of the share. */
+/** Load tolerance for the pricing phase and the boundary phase, as a fraction of the share. */
 const PRICE_BOUND = 0.1
 const BORDER_BOUND = 0.01
 const SWEEPS_MAX = 12
-/** Runs are cut if a load is farther from its share than this. */
+/** Runs are split if a load still deviates from its share by more than this. */
 const CUT_BOUND = 0.015
 const NOWHERE = 0xff
 const NOBODY = -1
 
 export class Runs {
-  /** By stretch: index of the primary among its owners, in the order they were chosen. */
+  /** For each range, the index of the primary among its owners (in selection order). */
   readonly choices: Uint8Array
-  /** By member: slots it is the primary of, and how many it should be. */
+  /** Actual and target number of primary slots per member. */
   readonly loads: Float64Array
   readonly shares: Float64Array
   readonly #count: number
   readonly #copies: number
   readonly #owners: Uint16Array
   readonly #slotCounts: Uint8Array
-  /** By owner: its place among the owners of the previous stretch, or NOWHERE. */
+  /** For each owner of each range, its index among the previous range's owners, or NO_INDEX. */
   readonly #placesBefore: Uint8Array
-  /** By owner: distance from home in slots; infinite where another owner has a lower priority. */
+  /** For each owner of each range, the distance in slots to its home range. Infinite if another owner takes priority. */
   readonly #ways: Float64Array
-  /** By owner: place of the previous primary in the cheapest sequence that leads to this owner. */
+  /** Viterbi back pointers: the index of the previous primary in the cheapest sequence that leads to each owner. */
   readonly #forerunners: Uint8Array
 
   constructor({ copies, count, firstSlots, owners, slotCounts }: Stretches, topology: Topology) {
@@ -65,7 +67,7 @@ export class Runs {
     if (this.worstExcess > CUT_BOUND) this.#cutRuns()
   }
 
-  /** How many slots each member may be the primary of. */
+  /** Rules out owners that lose on priority. Returns the maximum number of primary slots for each member. */
   #excludeByPriority(priorities: Float64Array): Float64Array {
     const atMost = new Float64Array(priorities.length)
     const areEqual = priorities.every((priority) => priority === priorities[0])
@@ -109,7 +111,7 @@ export class Runs {
     return NOWHERE
   }
 
-  /** Adjusts the prices in rounds; the best round counts. */
+  /** Adjusts the prices iteratively and keeps the best result. */
   #settle(): void {
     const prices = new Float64Array(this.loads.length)
     const best = new Float64Array(prices)
@@ -141,7 +143,7 @@ export class Runs {
     }
   }
 
-  /** Returns the owner of the last stretch with which the cheapest sequence ends. */
+  /** Viterbi forward pass. Returns the index of the last range's owner in the cheapest sequence. */
   #walk(prices: Float64Array): number {
     const copies = this.#copies
     let costs = new Float64Array(copies)
@@ -183,7 +185,10 @@ export class Runs {
     return worst
   }
 
-  /** Where no border can move, members with too many slots hand over parts of runs, to one owner while it has room. */
+  /**
+   * Fallback when no boundary can move: overloaded members give up parts of their runs, to the same recipient for as
+   * long as it has capacity.
+   */
   #cutRuns(): void {
     let taker = NOBODY
     for (let stretch = 0; stretch < this.#count; stretch++) {
@@ -196,7 +201,10 @@ export class Runs {
     }
   }
 
-  /** The owner farthest below its share; one that is near its share only if the primary is not. */
+  /**
+   * Returns the owner farthest below its share. An owner within tolerance only qualifies if the primary is over
+   * tolerance.
+   */
   #neediestOf(stretch: number): number {
     const giver = this.#primaryOf(stretch)
     let neediest = NOBODY
@@ -211,7 +219,10 @@ export class Runs {
     return neediest
   }
 
-  /** The member's place among the owners of the stretch, if it may be the primary and has room for that. */
+  /**
+   * Returns the member's index among the range's owners if it is eligible as primary and has capacity, or else
+   * NO_INDEX.
+   */
   #placeFor(member: number, stretch: number): number {
     if (member === NOBODY || this.#surplusOf(member) > -this.#slotCounts[stretch]!) return NOWHERE
     return this.#placeOfCandidate(stretch, member)
@@ -240,7 +251,7 @@ export class Runs {
       for (let stretch = 1; stretch < this.#count; stretch++) {
         const primary = this.#primaryOf(stretch)
         if (primary === before) continue
-        // A border moves forwards step by step, as the loop goes on, but backwards at once.
+        // A boundary moves forward one range per iteration, but backward as far as possible in one go.
         if (this.#hand(before, stretch)) {
           hasMoved = true
           continue
@@ -252,7 +263,7 @@ export class Runs {
     }
   }
 
-  /** The primary of an adjacent stretch takes this one, if it owns it and both members get nearer to their shares. */
+  /** Reassigns the range to an adjacent range's primary, if that member is an eligible owner and the balance improves. */
   #hand(taker: number, stretch: number): boolean {
     const giver = this.#primaryOf(stretch)
     if (taker === giver) return false

@@ -1,25 +1,25 @@
 /**
- * Spread [Rule]: chooses the owners of a piece of the circle among its candidates. Each copy goes to the data centre that
- * has the fewest of this piece, there to the zone that has the fewest, there to the member whose point seems nearest. A
- * member's distance is multiplied by its factor: above 1 the member seems farther away than it is, and owns less.
+ * Selects the owners of each ring chunk from its candidates. Each copy goes to the data center with the fewest copies
+ * of that chunk, then to the zone with the fewest, then to the nearest member. Distances are scaled by a per-member
+ * factor, so a member with a factor above 1 appears farther away and owns less.
  */
 import type { Circle } from './circle.ts'
 import { evenLevel, type Topology, zonesOfDc } from './topology.ts'
 
-/** A copy in the same data centre counts more than any number of copies in the same zone. */
+/** One copy in the same data center outweighs any number of copies in the same zone. */
 const DC_SCORE = 64
 
 export class Spread {
-  /** The owners of piece p begin at p * copies, in the order chosen. */
+  /** The owners of chunk i start at i * copies, in selection order. */
   readonly owners: Uint16Array
-  /** By member: slots of which it owns a copy. */
+  /** Number of slots that each member owns. */
   readonly loads: Float64Array
   readonly #circle: Circle
   readonly #topology: Topology
   readonly #copies: number
-  /** By copy: the lowest score still possible; a near candidate that has it ends the search. */
+  /** The lowest achievable score for each copy. A nearby candidate with this score ends the search early. */
   readonly #scoreFloors: Int32Array
-  /** By rank: distance times factor of the owners chosen so far. */
+  /** Scaled distances of the owners chosen so far, by rank. */
   readonly #seen: Float64Array
   readonly #isTaken: Uint8Array
   readonly #zoneCopies: Uint8Array
@@ -49,7 +49,7 @@ export class Spread {
     }
   }
 
-  /** The same as `#chooseFor` if there is only one zone: the nearest members, in one pass. */
+  /** Fast path of `#chooseFor` for a single zone: selects the nearest members in one pass. */
   #chooseNearest(piece: number, factors: Float64Array, factorMin: number): void {
     const { candidates, distances, candidateCount, slotCounts } = this.#circle
     const owners = this.owners
@@ -119,7 +119,7 @@ export class Spread {
   }
 }
 
-/** With `copy` copies placed, no data centre and no zone that has room for another has a lower score. */
+/** Returns a lower bound on the score of any remaining candidate once `copy` copies have been placed. */
 function scoreFloor(topology: Topology, copy: number): number {
   const dcCopies = evenLevel(topology.dcSizes, copy + 1) - 1
   let zoneCopies = Infinity

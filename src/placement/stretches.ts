@@ -1,19 +1,19 @@
 /**
- * Stretches [Rule]: consecutive pieces with the same owners, joined, so that there are fewer to choose a primary for.
+ * Merges consecutive ring chunks that have the same owners into ranges, which reduces the work of choosing primaries.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Circle } from './circle.ts'
 
-/** Slots of a stretch at most: they change their primary together. */
+/** Maximum slots per range. A primary is chosen for the range as a whole. */
 const STRETCH_SLOTS_MAX = 16
 
 export interface Stretches {
-  /** Stretches are numbered like pieces: from the last slot to the first. */
+  /** Like chunks, ranges are numbered from the last slot to the first. */
   readonly count: number
   readonly firstSlots: Uint16Array
   readonly slotCounts: Uint8Array
   readonly copies: number
-  /** The owners of stretch s begin at s * copies. */
+  /** The owners of range i start at i * copies. */
   readonly owners: Uint16Array
 }
 
@@ -26,7 +26,7 @@ export function undividedStretches(copies: number): Stretches {
   return { count, firstSlots, slotCounts, copies, owners }
 }
 
-/** `owners`: by piece. */
+/** `owners` lists the owners of each chunk. */
 export function stretchesOf(circle: Circle, owners: Uint16Array, copies: number): Stretches {
   const firstSlots = new Uint16Array(circle.pieceCount)
   const slotCounts = new Uint8Array(circle.pieceCount)

@@ -1,15 +1,16 @@
 /**
- * Together [Rule]: the placement in which every slot has the same owners in the same order (`placement together`).
+ * Computes the placement for single-primary mode (`placement together`), where every slot has the same owners in the
+ * same order.
  *
- * A change of owners moves all data, so the oldest members are the owners: a node that joins or returns replaces none, and
- * does not become the primary. There are two exceptions, both set by the operator: the node has a better replica-priority,
- * or it is in a data centre or zone that has too few copies. Weights do not count, as each owner holds everything. The other
- * members stand by: they hold no data and forward requests, until an owner is removed.
+ * Changing an owner moves all data, so the oldest members are the owners: a node that joins or rejoins neither replaces
+ * one nor becomes the primary. There are two exceptions, both under operator control: the node has a better
+ * replica-priority, or it is in a data center or zone with too few copies. Weights are ignored, since each owner holds
+ * everything. The other members are standbys, which hold no data and forward requests until an owner is removed.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { Placement, type PlacementMember } from './placement.ts'
 
-/** `members`: the oldest first. */
+/** `members` must be ordered oldest first. */
 export function togetherPlacement(members: readonly PlacementMember[], replicationFactor: number): Placement {
   const ranked = members.filter(({ weight }) => weight > 0).sort((a, b) => priorityOf(a) - priorityOf(b))
   const copies = Math.min(replicationFactor, ranked.length)
@@ -27,7 +28,7 @@ function priorityOf({ priority = 1 }: PlacementMember): number {
   return priority || Number.MAX_SAFE_INTEGER
 }
 
-/** The first member in a data centre with the fewest copies, and there in a zone with the fewest. */
+/** Returns the first member in the data center with the fewest copies, preferring the zone with the fewest. */
 function nextOwner(ranked: readonly PlacementMember[], chosen: readonly PlacementMember[]): PlacementMember {
   const scoreOf = ({ dc, zone }: PlacementMember): number => {
     const near = chosen.filter((owner) => owner.dc === dc)

@@ -1,21 +1,21 @@
 /**
- * Topology [Rule]: the members that hold data, sorted by id, with their zones and data centres, all as numbers. And the
- * rule for spreading copies: the copies of a slot fill data centres evenly, and the zones of each of them evenly.
+ * A numeric representation of the members that hold data, sorted by id, with their zones and data centers. A slot's
+ * copies are spread evenly across data centers, and evenly across the zones within each.
  *
- * `evenLevel` computes how high that fills: with 3 copies over zones of 1, 1 and 10 members the level is 1, one copy in
- * each; with 5 it is 3, and every zone gets at least min(2, members) and at most min(3, members) of them.
+ * `evenLevel` computes the resulting fill level. With 3 copies and zones of 1, 1 and 10 members, the level is 1: one
+ * copy per zone. With 5 copies it is 3, and each zone gets between min(2, members) and min(3, members) copies.
  */
 import type { PlacementMember } from './placement.ts'
 
 export interface Topology {
   readonly ids: readonly string[]
   readonly weights: Float64Array
-  /** By member number; the owner with the lowest value comes first. */
+  /** Indexed by member number. The owner with the lowest value ranks first. */
   readonly priorities: Float64Array
-  /** By member number. */
+  /** Indexed by member number. */
   readonly zoneOf: Uint16Array
   readonly dcOf: Uint16Array
-  /** By zone number: its data centre and how many members it has. */
+  /** Data center and member count of each zone. */
   readonly zoneDcs: readonly number[]
   readonly zoneSizes: readonly number[]
   readonly dcSizes: readonly number[]
@@ -64,7 +64,7 @@ export function zonesOfDc(topology: Topology, dc: number): number[] {
   return topology.zoneDcs.flatMap((zoneDc, zone) => (zoneDc === dc ? [zone] : []))
 }
 
-/** The lowest level to which all groups must be filled, each up to its size, so that `count` copies have a place. */
+/** Returns the lowest level to which the groups must be filled, each capped at its size, to fit `count` copies. */
 export function evenLevel(sizes: readonly number[], count: number): number {
   let level = 0
   let placed = 0

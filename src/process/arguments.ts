@@ -1,6 +1,6 @@
 /**
- * Arguments [Adapter]: reads the command line and the environment of this process. Help and version go to standard output,
- * errors to standard error with exit code 2.
+ * Reads the process's command line and environment. Help and version go to stdout, and errors go to stderr with exit
+ * code 2.
  */
 import { readFileSync } from 'node:fs'
 import { totalmem } from 'node:os'
@@ -9,8 +9,8 @@ import { helpText, hiddenWords, type Loaded, loadConfig } from '../config/index.
 import { VERSION } from '../config/version.ts'
 
 /**
- * Returns the loaded configuration; undefined if help or the version was printed, or the arguments are wrong. `help`: the
- * text for this command. `ownFlags`: flags that only this command has.
+ * Returns the loaded configuration, or undefined after printing help, the version or usage errors. `help` is the
+ * command's help text, and `ownFlags` lists its command-specific flags.
  */
 export function readArguments(
   argv: readonly string[],
@@ -30,7 +30,7 @@ export function readFile(path: string): string {
   return readFileSync(path, 'latin1')
 }
 
-/** Hides secrets from the process list, as far as possible. Until this call every user of this machine could read them there. */
+/** Hides secrets from the process list where possible. Until this is called, any local user can read them there. */
 export function hideSecrets(): void {
   const words = hiddenWords(process.argv.slice(1))
   if (words !== undefined) process.title = ['node', ...process.execArgv, ...words].join(' ')

@@ -1,6 +1,8 @@
-/** Bind hosts [Rule]: converts the words of the directive `bind` to the addresses on which a node listens. */
+/**
+ * Converts the arguments of the `bind` directive to listen addresses.
+ */
 
-/** `*` and `-::*` as redis.conf writes them; a leading dash allows an address to be missing on this machine. */
+/** Accepts redis.conf syntax such as `*` and `-::*`. A leading dash marks an address as optional. */
 export function bindHosts(words: readonly string[]): string[] {
   const hosts = words.map((word) => word.replace(/^-/, '')).map((word) => (word === '*' ? '0.0.0.0' : word))
   const plain = hosts.map((host) => (host === '::*' ? '::' : host))

@@ -1,5 +1,6 @@
 /**
- * Check disk [Adapter]: `hypercache check PATH`: verifies the files of a node without starting it, as a start would (disk/scan.ts).
+ * Implements `hypercache check PATH`, which verifies a node's files offline using the same checks as startup
+ * (disk/scan.ts).
  */
 import { copyFileSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -22,7 +23,7 @@ import { RealFolder } from './disk-folder.ts'
 
 const FIX = '--fix'
 
-/** Sets the exit code: 0 if a node would start with all that it has confirmed. */
+/** Sets the exit code to 0 if a node would start with all of its acknowledged writes intact. */
 export async function checkDisk(argv: readonly string[]): Promise<void> {
   const [given, ...rest] = argv.filter((word) => word !== FIX)
   if (given === undefined || given.startsWith('--') || rest.length > 0)

@@ -1,6 +1,6 @@
 /**
- * Command line [Adapter]: the commands of `hypercache` other than running one node: start a whole mesh on this machine, ask a
- * running mesh, make a secret, print help.
+ * Dispatches all `hypercache` subcommands except `start`, such as starting a local mesh, querying a running mesh,
+ * generating a secret and printing help.
  */
 
 import { ReplyError } from '../../resp/index.ts'
@@ -27,7 +27,7 @@ import { freshSecret } from './system.ts'
 import { connectToNode } from './tls-client.ts'
 import { runTransfer } from './transfer/transfer-commands.ts'
 
-/** main.ts runs `start`, which is a program of its own. */
+/** `start` is a separate bundle, which main.ts runs. */
 const RUNNERS: Readonly<
   Record<
     Exclude<CommandName, 'start' | 'import' | 'export' | OperatorCommand>,
@@ -51,26 +51,26 @@ export async function runCommand([word = 'mesh', ...rest]: readonly string[]): P
     return reportErrors([`unknown command '${word.slice(0, 64)}': hypercache --help lists the commands`])
   if (isOperatorCommand(name)) return runOnMesh(name, rest)
   if (name === 'import' || name === 'export') return transfer(name, rest)
-  // The help of mesh is longer than its row.
+  // `mesh` has its own, longer help text.
   if (name !== 'mesh' && COMMANDS.help.aliases.some((flag) => rest.includes(flag))) return say(helpOf(name))
   await RUNNERS[name](rest)
 }
 
 async function runOnMesh(name: OperatorCommand, argv: readonly string[]): Promise<void> {
   const { env: environment, stderr: err, stdout: out } = process
-  // The reader of a pipe has seen enough, as in `hypercache status --watch | head`.
+  // EPIPE only means that the reader has exited, as in `hypercache status --watch | head`.
   out.on('error', ({ code }: NodeJS.ErrnoException) => process.exit(code === 'EPIPE' ? 0 : 1))
   process.exitCode = await runOperatorCommand(name, argv, { environment, readFile, out, err })
 }
 
-/** The process ends here, because a live import may still listen to its input. */
+/** Exits explicitly, because a live import may still be listening on stdin. */
 async function transfer(name: 'import' | 'export', argv: readonly string[]): Promise<void> {
   const { env: environment, stderr: err, stdout: out } = process
   const exitCode = await runTransfer(name, argv, { environment, readFile, out, err })
   out.write('', () => process.exit(exitCode))
 }
 
-/** `hypercache mesh`: several nodes on this machine, each a process of its own. */
+/** `hypercache mesh`: runs several nodes on this machine, one process each. */
 async function startMesh(argv: readonly string[]): Promise<void> {
   const loaded = readArguments(argv, MESH_HELP.trimEnd(), OWN_FLAGS)
   if (loaded === undefined) return

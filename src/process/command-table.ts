@@ -1,17 +1,17 @@
 /**
- * Command table [Table]: the commands of `hypercache`, one row each. The help is made from the rows, and a test holds the
- * documents against them.
+ * Defines the `hypercache` subcommands. Help text is generated from these definitions, and a test checks the
+ * documentation against them.
  */
 export interface CommandRow {
-  /** The word that follows the command; in brackets if it is optional. */
+  /** The positional argument, in brackets if optional. */
   readonly operand?: string
   readonly summary: string
   readonly aliases?: readonly string[]
-  /** The meaning by usage. A flag takes a value if its usage names one. */
+  /** Maps each flag's usage string to its description. A flag takes a value if its usage string includes one. */
   readonly flags?: Readonly<Record<string, string>>
 }
 
-/** The commands that ask a running mesh (operator/). */
+/** Commands that talk to a running mesh (operator/). */
 const OPERATOR_COMMANDS = {
   status: {
     summary: 'Show the state and stats of all nodes',
@@ -161,7 +161,7 @@ export function usageOf(name: CommandName): string {
   return operand === undefined ? `hypercache ${name}` : `hypercache ${name} ${operand}`
 }
 
-/** `shared`: flags that the command has beside those of its row. */
+/** `shared` lists common flags to show in addition to the command's own. */
 export function helpOf(name: CommandName, shared: CommandRow['flags'] = {}): string {
   const { flags, summary }: CommandRow = COMMANDS[name]
   const lines = helpLines(Object.entries({ ...flags, ...shared }))

@@ -1,9 +1,10 @@
 /**
- * Disk folder [Adapter]: the files of a node in a real directory (disk/folder.ts), and the lock that keeps a second process out.
+ * Implements a node's data directory (disk/folder.ts) on the real file system, including the lock that excludes other
+ * processes.
  *
- * Reads and writes go to the cache of the kernel, and are done on the main thread. Syncs and removals may take long, so they run in
- * the thread pool. One exception: a fast disk syncs a few records sooner than a thread wakes up and reports back. So the main thread
- * does such a sync itself, as Redis always does, but only while the last ones were short.
+ * Reads and writes go through the page cache and run on the main thread. Fsyncs and deletions can be slow, so they run
+ * in the thread pool. The exception is a small fsync on a fast disk, which takes less time than the round trip to a
+ * pool thread. It runs on the main thread, as with `appendfsync always` in Redis, as long as recent fsyncs were fast.
  */
 import { createHash, randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
@@ -14,13 +15,16 @@ import type { Guard } from '../assertion.ts'
 import { DiskFailure, type DiskFile, type Folder } from '../disk/folder.ts'
 
 const NO_ROOM = ['ENOSPC', 'EDQUOT', 'EFBIG']
-/** The files hold all data, and the hashes of passwords. */
+/** Owner-only access, because the files contain all data and the password hashes. */
 const [FOLDER_MODE, FILE_MODE] = [0o700, 0o600]
 const LOCK = 'lock.'
 const SOCKET_PATH_MAX = 100
-/** A sync of the log waits behind two such steps. A disk that discards freed blocks has taken 5 ms for a megabyte. */
+/**
+ * Truncation step for deleted files. A log fsync can wait behind two steps, and a disk that discards freed blocks was
+ * measured at 5 ms per megabyte.
+ */
 const FREE_STEP_BYTES = 2 ** 20
-/** The main thread syncs at most so many bytes, and only while the mean time of a sync is shorter than this. */
+/** The main thread only fsyncs up to this many bytes, and only while the average fsync is faster than this. */
 const [QUICK_BYTES_MAX, QUICK_MS] = [2 ** 14, 1]
 
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? String(error)
@@ -46,7 +50,7 @@ class RealFile implements DiskFile {
   #descriptor: number
   #syncCount = 0
   #unsyncedBytes = 0
-  /** A moving mean. */
+  /** Exponential moving average of the duration of small fsyncs. */
   #syncMs = 2 * QUICK_MS
   #isClosed = false
 
@@ -93,7 +97,7 @@ class RealFile implements DiskFile {
   }
 
   sync(done: () => void, isUrgent = false): void {
-    // The work on another file, such as a snapshot, can hold up a sync of this one.
+    // I/O on another file, such as a snapshot, can delay this file's fsync.
     const isSmall = this.#unsyncedBytes <= QUICK_BYTES_MAX && this.#folder.files.size === 1
     const startedMs = performance.now()
     const onEnd = (error: Error | null): void => {
@@ -113,7 +117,10 @@ class RealFile implements DiskFile {
     if (this.#syncCount === 0) this.#release()
   }
 
-  /** The last close of a removed file frees its blocks, and holds up the syncs of other files meanwhile. So a long one shrinks first. */
+  /**
+   * The last close of an unlinked file frees its blocks, which stalls fsyncs of other files. A large file is therefore
+   * truncated in steps first.
+   */
   #release(): void {
     const descriptor = this.#descriptor
     const { nlink, size } = fs.fstatSync(descriptor)
@@ -135,7 +142,7 @@ export class RealFolder implements Folder {
   #lock: { readonly server: Server; readonly path: string } | undefined
   #isClosed = false
 
-  /** `guard`: around each callback. */
+  /** `guard` wraps each callback. */
   constructor(path: string, guard: Guard, isReadOnly = false) {
     this.path = resolve(path)
     this.#flags = isReadOnly ? 'r' : 'r+'
@@ -146,7 +153,7 @@ export class RealFolder implements Folder {
     })
   }
 
-  /** Makes the directory if it is missing, and syncs the names of all that it has made. */
+  /** Creates the directory if needed, and fsyncs the parent of each directory it created. */
   make(): void {
     try {
       const first = fs.mkdirSync(this.path, { recursive: true, mode: FOLDER_MODE })
@@ -176,7 +183,7 @@ export class RealFolder implements Folder {
   }
 
   #open(name: string, flags: string, expected: readonly string[]): DiskFile | undefined {
-    // Without the lock, the files may be those of another process.
+    // Once the lock is released, the files may belong to another process.
     if (this.#isClosed) return undefined
     const path = join(this.path, name)
     try {
@@ -189,7 +196,7 @@ export class RealFolder implements Folder {
     }
   }
 
-  /** The name is free at once. While the file is open, its blocks stay. */
+  /** Unlinks the file immediately, but holds it open so that its blocks are freed in the background. */
   remove(name: string): void {
     const file = this.open(name)
     fs.rmSync(join(this.path, name), { force: true })
@@ -200,7 +207,7 @@ export class RealFolder implements Folder {
     fs.renameSync(join(this.path, name), join(this.path, newName))
   }
 
-  /** Windows cannot sync a directory, and need not. */
+  /** Windows neither supports nor needs a directory fsync. */
   sync(done: () => void): void {
     if (process.platform === 'win32') return void setImmediate(this.onSynced, this.path, null, done)
     const descriptor = fs.openSync(this.path, 'r')
@@ -216,8 +223,8 @@ export class RealFolder implements Folder {
   }
 
   /**
-   * Node.js has no flock, and a process id means nothing in another container. So each process listens on a socket of its own in the
-   * folder, and then tries those of the others. The kernel closes the socket of a process that is killed.
+   * Node.js has no flock, and PIDs are meaningless across containers. Instead, each process listens on its own Unix
+   * socket in the directory and then tries to connect to any others. The kernel closes the socket of a killed process.
    */
   async lock(): Promise<void> {
     const own = LOCK + randomBytes(4).toString('hex')
@@ -235,7 +242,7 @@ export class RealFolder implements Folder {
     if (isTaken) throw new DiskFailure(`another process uses ${this.path}: give each node its own dir`)
   }
 
-  /** For a file system without sockets. This keeps out only the processes of the same container. */
+  /** Fallback for file systems without Unix sockets. Only excludes processes in the same container. */
   async #lockElsewhere(): Promise<boolean> {
     const name = `hypercache-${createHash('sha256').update(fs.realpathSync(this.path)).digest('hex').slice(0, 16)}`
     const path = process.platform === 'win32' ? `\\\\.\\pipe\\${name}` : join(tmpdir(), name)
@@ -255,7 +262,7 @@ export class RealFolder implements Folder {
     })
   }
 
-  /** No callback follows. */
+  /** No callbacks fire after this call. */
   close(): void {
     this.#isClosed = true
     for (const file of this.files) file.close()
@@ -264,7 +271,7 @@ export class RealFolder implements Folder {
   }
 }
 
-/** In doubt it is. */
+/** Errs on the side of true for unexpected errors. */
 function isListening(path: string): Promise<boolean> {
   return new Promise((done) => {
     const socket = connect(path, () => done(!!socket.destroy()))

@@ -1,10 +1,10 @@
 /**
- * Local mesh [Rule]: plans `hypercache mesh`: derives the arguments of each node from one command line, decides what the end
- * of a node means for the others, and words the messages. supervise.ts starts the processes.
+ * The pure logic behind `hypercache mesh`: derives each node's arguments from one command line, decides what to do when
+ * a node exits, and formats the messages. supervise.ts spawns the processes.
  *
- * Node i listens on port + i, on bus port + i and on http port + i. All nodes get all bus ports as seeds, so that one node
- * founds the mesh at the first start, and none does when it is started again. A node that joins another mesh gets no seed
- * with its own address, and founds none.
+ * Node i listens on port + i, bus port + i and HTTP port + i. Every node gets all bus addresses as seeds, so one node
+ * bootstraps the mesh on the first start and a restarted node rejoins it. When joining an existing mesh, a node's seeds
+ * exclude its own address, so it never bootstraps.
  */
 
 import { joinAddress } from '../../gossip/index.ts'
@@ -18,7 +18,7 @@ import { fromLatin1 } from '../config/words.ts'
 export const OWN_FLAGS: readonly string[] = ['nodes']
 /** The message that a node sends to its parent process, over their IPC channel, when it is ready. */
 export const READY = 'ready'
-/** Flags with a different value for each node: the given ones are not passed on. */
+/** Flags that are set per node instead of being passed through. */
 const DIVIDED_FLAGS: readonly string[] = [
   'nodes',
   'id',
@@ -36,10 +36,10 @@ export const NODES_MAX = 64
 const PORT_MAX = 65535
 export const LOOPBACK = '127.0.0.1'
 
-/** A node that ends too early is started again, after a longer delay each time. */
+/** Exponential backoff for restarting a node that keeps exiting. */
 const RESTART_MS = 500
 const RESTART_MS_MAX = 30_000
-/** After a run of this length the restart delay begins anew. */
+/** A run of at least this length resets the backoff. */
 const PROBATION_MS = 60_000
 
 export interface PlannedNode {
@@ -61,7 +61,7 @@ export interface LocalMesh {
   readonly errors: readonly string[]
 }
 
-/** `isTerminal`: people read the output of the nodes, though each node writes into a pipe. */
+/** `isTerminal` is true if the nodes' output ends up on a terminal, even though each node writes to a pipe. */
 export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTerminal: boolean): LocalMesh {
   const { config } = loaded
   const errors = [...loaded.errors]
@@ -96,14 +96,14 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
   return { nodes, environment, errors }
 }
 
-/** A dir in a redis.conf does not ask for a disk. The flag does. */
+/** The `--dir` flag implies persistence, but `dir` in a redis.conf does not. */
 function hasDisks(config: Config): boolean {
   return (
     config.is('appendonly') || (config.source('dir') === 'flag' && config.source('appendonly') === 'default')
   )
 }
 
-/** The ports that the first node has, by their flags. */
+/** Returns the first node's ports with their flag names. */
 function firstPorts(config: Config): [flag: string, port: number][] {
   const { busPort, httpPort, httpsPort, port, tlsPort } = portsOf(config)
   const all = {
@@ -137,7 +137,7 @@ function portErrors(config: Config, count: number): string[] {
   return errors
 }
 
-/** The given words, including a leading file name, without the flags that differ for each node. */
+/** Removes the per-node flags, keeping all other arguments including a leading file name. */
 function withoutDivided(argv: readonly string[]): string[] {
   const kept: string[] = []
   let isKept = true
@@ -152,7 +152,8 @@ function withoutDivided(argv: readonly string[]): string[] {
 function defaultFlags(config: Config, isTerminal: boolean): string[] {
   const words: string[] = []
   if (isTerminal && config.text('log-format') === 'auto') words.push('--log-format', 'pretty')
-  // Without a secret only local peers may connect, without a password only local clients: so announce the loopback address.
+  // Without a secret only local peers may connect, and without a password only local clients, so announce the loopback
+  // address.
   const isForAnyone = config.text('mesh-secret') !== '' && config.text('requirepass') !== ''
   const hasAddress = config.text('advertise') !== '' || literalHost(config.words('bind')) !== undefined
   if (!isForAnyone && !hasAddress) words.push('--advertise', LOOPBACK)
@@ -169,13 +170,13 @@ export function hostOf(bind: readonly string[]): string {
 }
 
 export type AfterEnd =
-  /** The node was asked to end: it is not started again, and the others go on. */
+  /** The node shut down on request. It is not restarted, and the others keep running. */
   | { readonly kind: 'gone' }
-  /** The mesh cannot be started like this: all nodes end. */
+  /** The mesh cannot start with this configuration, so all nodes are stopped. */
   | { readonly kind: 'failed' }
   | { readonly kind: 'restart'; readonly delayMs: number }
 
-/** `shortLives`: how many runs in a row ended early before this one. */
+/** `earlyExits` is the number of consecutive short runs before this one. */
 export function afterEnd(code: number | null, hasMeshFormed: boolean, shortLives: number): AfterEnd {
   if (code === 0) return { kind: 'gone' }
   if (!hasMeshFormed && (code === 1 || code === 2)) return { kind: 'failed' }
@@ -186,7 +187,7 @@ export function isShortLife(livedMs: number): boolean {
   return livedMs < PROBATION_MS
 }
 
-/** True if this reply to CLUSTER INFO reports state ok, and at least so many known nodes and primaries. */
+/** True if the CLUSTER INFO reply reports state ok and at least the given numbers of nodes and primaries. */
 export function isWhole(clusterInfo: string, count: number, primaryCount: number): boolean {
   const figure = (name: string): number =>
     Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(clusterInfo)?.[1] ?? 0)

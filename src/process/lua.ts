@@ -1,6 +1,6 @@
 /**
- * Lua ports [Adapter]: loads the Lua engine at the first script. The engine and the worker are compiled into CommonJS files of
- * their own: a node starts without reading them, and can load them in the middle of a command.
+ * Loads the Lua engine when the first script runs. The engine and its worker are bundled as separate CommonJS files, so
+ * a node starts without reading them and can load them synchronously during a command.
  */
 import { createRequire } from 'node:module'
 import type { ScriptEngine } from '../lua/redis/host.ts'

@@ -1,6 +1,6 @@
 /**
- * OpenTelemetry [Adapter]: the tracer port on `@opentelemetry/api`, which is loaded only when tracing is on. Spans go to the global
- * tracer provider of the process: the operator or the host program brings the SDK.
+ * Implements the tracer port with `@opentelemetry/api`, which is only loaded when tracing is on. Spans go to the
+ * process's global tracer provider. The operator or host application supplies the SDK.
  */
 import { createRequire } from 'node:module'
 import type * as Api from '@opentelemetry/api'
@@ -18,7 +18,7 @@ function loadApi(): typeof Api {
   return createRequire(import.meta.url)('@opentelemetry/api')
 }
 
-/** Undefined: none is registered. */
+/** Returns the registered tracer provider, if any. */
 function providerOf(api: typeof Api): (Api.TracerProvider & { forceFlush?(): Promise<void> }) | undefined {
   const global = api.trace.getTracerProvider()
   const provider = (global as Partial<Api.ProxyTracerProvider>).getDelegate?.() ?? global
@@ -44,7 +44,7 @@ export class OpenTelemetryTracer implements TracerPort {
   start(name: string, kind: SpanKind, parent: Traceparent | null, attributes: Attributes): Span | null {
     const api = this.#api
     return this.#guarded(() => {
-      // A host program may register its provider after it has started the node.
+      // A host application may register its provider after starting the node.
       this.#tracer ??= providerOf(api)?.getTracer('hypercache-mesh', VERSION)
       const options = { kind: api.SpanKind[KINDS[kind]], attributes, startTime: this.#nowMs() }
       const span = this.#tracer?.startSpan(name, options, this.#contextOf(parent, kind === 'server'))
@@ -64,7 +64,7 @@ export class OpenTelemetryTracer implements TracerPort {
     span.end(this.#nowMs())
   }
 
-  /** Never the active context: in a host program, that belongs to the code that started the node. */
+  /** Never uses the active context, which in a host application belongs to the code that started the node. */
   #contextOf(parent: Traceparent | null, isRemote: boolean): Api.Context {
     const { ROOT_CONTEXT, TraceFlags, trace } = this.#api
     if (parent === null) return ROOT_CONTEXT
@@ -72,7 +72,10 @@ export class OpenTelemetryTracer implements TracerPort {
     return trace.setSpanContext(ROOT_CONTEXT, { ...ids, traceFlags: TraceFlags.SAMPLED, isRemote })
   }
 
-  /** The SDK would start spans at whole milliseconds, and most requests are shorter. */
+  /**
+   * Returns a high-resolution timestamp. The SDK would round start times to milliseconds, and most requests are
+   * shorter.
+   */
   #nowMs(): number {
     const elapsedMs = performance.now()
     const originMs = Date.now() - elapsedMs
@@ -80,7 +83,7 @@ export class OpenTelemetryTracer implements TracerPort {
     return this.#originMs + elapsedMs
   }
 
-  /** Samplers and span processors are foreign code, and run in the middle of a write. */
+  /** Contains errors from samplers and span processors, which are third-party code running in the middle of a write. */
   #guarded<Result>(run: () => Result): Result | null {
     try {
       return run()
@@ -91,7 +94,7 @@ export class OpenTelemetryTracer implements TracerPort {
   }
 }
 
-/** Before the process exits: the SDK exports the spans that wait for its next batch. */
+/** Exports the SDK's buffered spans before the process exits. */
 export async function flushSpans(log: Log): Promise<void> {
   const flushed = providerOf(loadApi())
     ?.forceFlush?.()

@@ -1,6 +1,6 @@
 /**
- * Run node [Adapter]: runs one node as a process: opens its ports, and ends it gracefully on signals. Only a process that
- * becomes a node loads this file, because reading the whole program takes longer than everything else that `hypercache` does.
+ * Runs one node as a process: opens its ports and shuts it down gracefully on signals. Only node processes load this
+ * file, because loading the whole server takes longer than anything else that `hypercache` does.
  */
 
 import { DiskFailure } from '../disk/folder.ts'
@@ -15,9 +15,9 @@ import { RunningNode } from './running-node.ts'
 import { standardOutlet } from './standard-output.ts'
 import { limitHeapGrowth } from '../tuning/heap.ts'
 
-/** EX_SOFTWARE of sysexits.h. */
+/** EX_SOFTWARE from sysexits.h. */
 const EXIT_DEFECT = 70
-/** EX_IOERR. A node that cannot even load its disk ends like one with a wrong directive. */
+/** EX_IOERR. A disk failure during the initial load exits with 1 instead, like other startup failures. */
 const EXIT_DISK = 74
 
 /** `hypercache start`: resolves when the ports are open. */
@@ -46,11 +46,11 @@ export async function runNode(argv: readonly string[]): Promise<void> {
     process.exit(failure === undefined ? 0 : EXIT_DEFECT)
   })
   watchProcess(log, (reason) => void running.stop(reason))
-  // Other nodes still end when their terminal is closed.
+  // Without a secret file SIGHUP keeps its default action, so the node exits when its terminal closes.
   if (hasSecretFile(config)) process.on('SIGHUP', () => void running.mesh?.secretFile?.look())
   await running.listen()
   await running.join(notices, () => {
-    // Tell the parent process, if it holds an IPC channel to this node, as hypercache mesh does.
+    // Notify the parent process if there is an IPC channel, as with `hypercache mesh`.
     process.send?.(READY)
   })
 }
@@ -62,7 +62,7 @@ function watchProcess(log: Log, stop: (reason: string) => void): void {
     if (++interrupts > 1) process.exit(130)
     stop('SIGINT')
   })
-  // The parent process that held an IPC channel to this node, as hypercache mesh does, has ended.
+  // The parent process that held the IPC channel, such as `hypercache mesh`, has exited.
   process.once('disconnect', () => stop('disconnected'))
   process.on('uncaughtException', (error) => {
     log.warning('uncaught exception, exiting', { error: error.stack ?? String(error) })

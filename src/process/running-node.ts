@@ -1,6 +1,6 @@
 /**
- * Running node [Adapter]: one node on real ports: opens them, and closes them gracefully or at once. It changes nothing that
- * belongs to the whole process, so `hypercache start` and `startNode` both use it.
+ * Runs a node on real network ports: opens them, and shuts down either gracefully or immediately. It changes no
+ * process-wide state, so both `hypercache start` and `startNode` use it.
  */
 
 import { isIP } from 'node:net'
@@ -44,20 +44,20 @@ import { freshId, systemPorts } from './system.ts'
 import { NodeTransfers } from './transfer/node-transfers.ts'
 
 const GRACE_MS = 5000
-/** How often a leaving node checks if its clients have gone. */
+/** How often a leaving node checks whether its clients have disconnected. */
 const HANDOFF_LOOK_MS = 10
 const FAILED = 'this node is stopping because of a bug: restart it, and report this line'
 
 export class RunningNode {
   readonly node: Node
-  /** Resolves when all ports, timers and threads of the node are closed, whoever asked for that. */
+  /** Resolves once all of the node's ports, timers and threads are closed, whatever triggered the shutdown. */
   readonly closed: Promise<void>
-  /** Why the node has stopped by itself: an assertion has failed, or code outside of a request has thrown. */
+  /** The fatal error that stopped the node: a failed assertion, a disk failure, or an exception outside a request. */
   failure: Error | undefined
   mesh: RunningMesh | undefined
   http: RunningHttp | undefined
   certificates: Certificates | undefined
-  /** 0: the node serves no HTTPS. */
+  /** 0 if the node does not serve HTTPS. */
   httpsPort = 0
   readonly #tlsListeners = new Map<string, TlsListener>()
   #server: RunningServer | undefined
@@ -70,7 +70,7 @@ export class RunningNode {
   #phase: 'running' | 'draining' | 'closing' = 'running'
   #onClosed!: () => void
 
-  /** `ports`: replace those of the system. */
+  /** `ports` overrides the default system ports. */
   constructor(config: Config, log: Log, ports: Partial<NodePorts> = {}) {
     const system = systemPorts((reason) => void this.stop(reason), this.timers, this.#lua)
     this.node = new Node(config, log, { ...system, onLeaving: () => this.#onLeaving(), ...ports }, freshId())
@@ -134,7 +134,7 @@ export class RunningNode {
     this.#disk = new Disk(this.node, { folder, after, soon, monotonicMs, wallMs: ports.wallMs })
   }
 
-  /** Clients get -LOADING meanwhile. False: the node has been stopped. */
+  /** Loads the persisted data, while clients get -LOADING. Returns false if the node was stopped in the meantime. */
   async #load(disk: Disk): Promise<boolean> {
     const owner = { id: '', name: '', address: '', layout: '' }
     const loaded = new Promise<void>((done) =>
@@ -172,7 +172,7 @@ export class RunningNode {
     return Promise.all([this.#server?.close(graceMs), this.http?.close(graceMs)])
   }
 
-  /** Clients that stayed would get only errors. HTTP stays open for probes and operators. */
+  /** Leaves the mesh and disconnects clients, which would only get errors. HTTP stays open for probes and operators. */
   #onLeaving(): void {
     if (!this.isRunning || this.mesh === undefined) return
     this.http?.drain()
@@ -183,7 +183,7 @@ export class RunningNode {
     })
   }
 
-  /** Joins or founds the mesh. `onReady`: the node would answer a write to any key. */
+  /** Joins or bootstraps the mesh. `onReady` is called once the node can handle a write to any key. */
   async join(notices: readonly string[], onReady?: () => void): Promise<void> {
     const { config, log, port } = this.node.state
     const tlsPort = config.number('tls-port') || undefined
@@ -201,7 +201,7 @@ export class RunningNode {
     else this.mesh.mesh.readiness.whenReady(reportReady)
   }
 
-  /** Ends the node gracefully. */
+  /** Shuts the node down gracefully. */
   stop(reason: string): Promise<void> {
     if (!this.isRunning) return this.closed
     this.#phase = 'draining'
@@ -213,7 +213,7 @@ export class RunningNode {
     return this.closed
   }
 
-  /** Ends the node at once: it hands nothing over, and its peers see a failure. */
+  /** Stops the node immediately without handing off data. Its peers see a crash. */
   kill(): Promise<void> {
     if (this.#phase === 'closing') return this.closed
     this.#phase = 'closing'
@@ -228,14 +228,17 @@ export class RunningNode {
     return this.closed
   }
 
-  /** A request that throws ends only its own connection, unless it has shown that the state of the node is wrong. */
+  /** An exception in a request only closes that connection, unless it indicates that the node's state is corrupt. */
   readonly #onError: OnError = (what, error) => {
     if (error instanceof AssertionFailure || error instanceof DiskFailure) return this.#fail(error)
     const text = error instanceof Error ? error.stack : String(error)
     this.node.state.log.warning('unexpected error', { what, error: text })
   }
 
-  /** All sockets close within this call, so no reply and no acknowledgement leaves the wrong state. Later errors follow from it. */
+  /**
+   * Closes all sockets synchronously, so no reply or acknowledgment is sent from corrupt state. Later errors are
+   * ignored as consequences of the first.
+   */
   #fail(error: unknown): void {
     if (this.failure !== undefined) return
     this.failure = error instanceof Error ? error : new Error(String(error))
@@ -247,9 +250,9 @@ export class RunningNode {
   }
 
   /**
-   * First, clients that support it are sent to other nodes while this node still answers. Then the node leaves the mesh, so
-   * that peers send requests elsewhere. The other connections close just before the node is removed, because the peers would
-   * not answer the requests that it forwards after that.
+   * First redirects the clients that support it to other nodes, while still serving. Then leaves the mesh, so that
+   * peers route requests elsewhere. The remaining connections are closed just before the node is removed, because peers
+   * would not reply to requests that it forwards after that.
    */
   async #drain(): Promise<void> {
     const { http, mesh, node } = this
@@ -260,7 +263,7 @@ export class RunningNode {
     await sendClientsOn(node, wait)
     const closeClients = () => this.#closeClients(GRACE_MS)
     const disk = this.#disk
-    // If every node with a disk handed over its keys, stopping all of them would leave one copy.
+    // A persistent node keeps its slots. If each one handed off its keys, a full shutdown would leave a single copy.
     const staysOwner =
       disk !== undefined && !node.state.isDraining && mesh?.mesh.members.decommission.state !== 'handing-over'
     await (staysOwner ? mesh?.resign(closeClients) : mesh?.leave(closeClients))
@@ -271,7 +274,10 @@ export class RunningNode {
   }
 }
 
-/** The nodes of a process share cursors, buffers and the Lua engine. These still refer to the node that used them last. */
+/**
+ * Nodes in one process share cursors, buffers and the Lua engine. Drops their references to the node that last used
+ * them.
+ */
 function releaseShared(): void {
   releaseAll()
   releaseLuaHost()
@@ -279,8 +285,9 @@ function releaseShared(): void {
 }
 
 /**
- * False: a script has written and does not end. The node must then exit without handing over its data, because half of the
- * script is in it. The other owners have all writes before the script.
+ * Kills or waits for a long script. Returns false if it has already written and does not finish. The node must then
+ * exit without handing off its data, which contains the script's partial writes. The other owners have all earlier
+ * writes.
  */
 async function endLongScript(
   { state: { isShuttingDown, log, scripting } }: Node,
@@ -305,7 +312,7 @@ async function sendClientsOn({ state }: Node, wait: () => Promise<void>): Promis
   if (count > 0) log.notice('clients were redirected to other nodes', { clients: count })
 }
 
-/** A name such as `localhost` is resolved once, so that all ports get the same address. */
+/** Resolves a name such as `localhost` once, so that all ports get the same address. */
 async function addressOf(host: string): Promise<string> {
   if (isIP(host) !== 0) return host
   const [first] = await addressesOf(host, 4).catch(({ code }: NodeJS.ErrnoException) => {
@@ -356,7 +363,7 @@ async function answerHttp(
   )
 }
 
-/** If a port for HTTP is taken and the operator did not choose it, the node runs without it. */
+/** Continues without an HTTP port that cannot be opened, unless the operator configured that port explicitly. */
 function goOnWithout(
   { state }: Node,
   name: 'http-port' | 'https-port',
@@ -411,7 +418,7 @@ export function isPortTaken(error: unknown): error is PortError {
   return (((error as Error).cause ?? error) as PortError).code === 'EADDRINUSE'
 }
 
-/** Rethrows the error that kept a port from opening. If the port is taken, the message names the port and a way out. */
+/** Returns a handler that rethrows a listen error. If the port is in use, it adds the port and `advice` to the message. */
 function advised(advice: string): (error: PortError) => never {
   return (error) => {
     const { port } = (error.cause ?? error) as PortError

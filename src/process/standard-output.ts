@@ -1,7 +1,6 @@
 /**
- * Standard output [Adapter]: writes lines to the standard output or standard error of this process without ever blocking.
- * Node.js' own streams queue without a limit when a pipe is full, end the process when a pipe is closed or a disk is full,
- * and stop it while a terminal is held (Ctrl-S).
+ * Writes lines to stdout or stderr without ever blocking. Node's own streams buffer without limit when a pipe is full,
+ * crash the process when a pipe is closed or a disk is full, and block it while terminal output is suspended (Ctrl-S).
  */
 import type { Buffer } from 'node:buffer'
 import { constants, fstatSync, openSync, writeSync } from 'node:fs'
@@ -10,7 +9,7 @@ import { LineOutlet } from '../log/line-outlet.ts'
 const RETRY_MS = 100
 const RETRY_MS_MAX = 5000
 
-/** `onLost`: called with the number of lost lines as soon as the output accepts lines again. */
+/** `onLost` is called with the number of dropped lines once the output is writable again. */
 export function standardOutlet(which: 'stdout' | 'stderr', onLost: (count: number) => void): LineOutlet {
   const descriptor = withoutWaiting(which)
   const outlet = new LineOutlet({
@@ -29,7 +28,7 @@ function retryLater(outlet: LineOutlet, delayMs: number): void {
   setTimeout(again, delayMs).unref()
 }
 
-/** On any error (full, closed, no space left) the output accepts 0 bytes now, and perhaps more later. */
+/** Returns the number of bytes written. Any error (full or closed pipe, full disk) counts as 0, to be retried later. */
 function bytesTaken(descriptor: number, bytes: Buffer, start: number): number {
   try {
     return writeSync(descriptor, bytes, start)
@@ -38,17 +37,18 @@ function bytesTaken(descriptor: number, bytes: Buffer, start: number): number {
   }
 }
 
-/** A descriptor of that output on which no write blocks. */
+/** Returns a non-blocking file descriptor for the stream. */
 function withoutWaiting(which: 'stdout' | 'stderr'): number {
   const descriptor = which === 'stdout' ? 1 : 2
-  // Writes to a file do not wait for a reader, and a file opened again would be written from its beginning.
+  // Regular files never block on a reader, and reopening one would reset the write offset.
   if (fstatSync(descriptor).isFile()) return descriptor
   try {
-    // Open it again, because all processes that share an open file share its mode.
+    // Reopen it, because O_NONBLOCK affects every process that shares the open file description.
     const mode = constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY
     return openSync(`/proc/self/fd/${descriptor}`, mode)
   } catch {
-    // A socket cannot be opened again, and not every system has /proc. Node.js' own stream makes the descriptor non-blocking.
+    // Sockets cannot be reopened, and not every system has /proc. Initializing Node's own stream makes the descriptor
+    // non-blocking.
     void process[which]
     return descriptor
   }

@@ -1,9 +1,9 @@
 /**
- * Supervise [Adapter]: runs a mesh on this machine: one child process per node, output lines that begin with the node's name,
- * and one end for all nodes.
+ * Supervises a local mesh: runs one child process per node, prefixes their output with the node name, and shuts them
+ * all down together.
  *
- * local-mesh.ts decides what to start and what the end of a node means; this file spawns, waits and forwards output. Children
- * hold an IPC channel to this process and end when it breaks, so none outlives its supervisor.
+ * local-mesh.ts decides what to start and how to react to an exit. This file spawns, waits and forwards output. Each
+ * child holds an IPC channel to this process and exits when it closes, so none outlives the supervisor.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { performance } from 'node:perf_hooks'
@@ -17,12 +17,12 @@ import { connectToNode } from './tls-client.ts'
 const LOOK_MS = 100
 const ANSWER_MS = 1000
 const SLOW_START_MS = 20_000
-/** Head start of the first node, which founds the mesh if it hears of none. Others would compete with it for processors. */
+/** Head start for the first node, which bootstraps the mesh if it finds none. The others would compete with it for CPU. */
 const HEAD_START_MS = 300
 /** Longer than a node takes to drain its clients and to leave the mesh. */
 const DRAIN_MS = 20_000
 
-/** Longer lines are cut. Node.js reads 64 KiB at a time, so the buffered text is at most twice as long. */
+/** Longer lines are split. Node.js reads 64 KiB at a time, so at most twice this length is buffered. */
 const LINE_LENGTH_MAX = 65_536
 
 interface Child {
@@ -34,7 +34,7 @@ interface Child {
   restart: NodeJS.Timeout | undefined
 }
 
-/** Runs the nodes until they end or are asked to; resolves with the exit code. */
+/** Runs the nodes until they exit or are stopped. Resolves with the exit code. */
 export function supervise(nodes: readonly PlannedNode[], config: Config, readyText: string): Promise<number> {
   return new Promise((resolve) => new Supervisor(nodes, config, readyText, resolve).start())
 }
@@ -193,7 +193,7 @@ class Supervisor {
   }
 }
 
-/** Returns the reply to CLUSTER INFO; empty while the node does not reply. */
+/** Returns the CLUSTER INFO reply, or an empty string if the node does not respond. */
 async function clusterInfo({ host, port }: PlannedNode, config: Config): Promise<string> {
   try {
     const client = await connectToNode(config, host, port, ANSWER_MS)
@@ -205,7 +205,7 @@ async function clusterInfo({ host, port }: PlannedNode, config: Config): Promise
   }
 }
 
-/** Forwards output line by line, so that lines of several nodes do not mix. A line without an end is cut. */
+/** Forwards output line by line, so that lines from different nodes do not interleave. Overlong lines are split. */
 function passOn(from: NodeJS.ReadableStream, to: LineOutlet, prefix: string): void {
   let rest = ''
   from.setEncoding('utf8')

@@ -1,5 +1,5 @@
 /**
- * System [Adapter]: implements NodePorts with the real clocks, randomness, timers, process and files.
+ * Implements NodePorts with the real clocks, randomness, timers, process and file system.
  */
 import { randomBytes, randomInt } from 'node:crypto'
 import {
@@ -57,8 +57,8 @@ export function systemPorts(
 }
 
 /**
- * Replaces a file atomically: it is the old or the new one, never half of each, even after a power failure. The new file
- * keeps the permissions of the old one. It is first written under a random name, so that no other file is overwritten.
+ * Replaces a file atomically, even across a power failure, and preserves its permissions. The temporary file has a
+ * random name so that no other file is overwritten.
  */
 function replaceFile(path: string, text: string): void {
   const { mode } = statSync(path)
@@ -99,7 +99,7 @@ export function freshId(): string {
   return randomBytes(20).toString('hex')
 }
 
-/** A value for mesh-secret: only letters and digits, so that it can stand in any file and any shell. */
+/** Generates a mesh-secret. It is alphanumeric, so it needs no quoting in files or shells. */
 export function freshSecret(): string {
   return randomBytes(32).toString('hex')
 }
@@ -121,7 +121,8 @@ function makeRandom(): () => number {
 }
 
 function readProcess(): ProcessFigures {
-  // V8 subtracts freed external memory from its figures only when a buffer is allocated, which an idle process never does.
+  // V8 only subtracts freed external memory from its stats when a buffer is allocated, which an idle process never
+  // does.
   void new ArrayBuffer(1)
   const memory = process.memoryUsage()
   const cpu = process.cpuUsage()

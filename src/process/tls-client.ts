@@ -1,6 +1,6 @@
 /**
- * TLS client [Adapter]: connects the command line to a node with TLS. The tls-* directives say which CAs to trust and which
- * certificate to show, so the file of a node is enough for a command on its machine.
+ * Connects the CLI to a node over TLS. The tls-* directives specify the trusted CAs and the client certificate, so a
+ * node's config file is all that a command on the same machine needs.
  */
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
@@ -13,7 +13,7 @@ import { fromLatin1 } from '../config/words.ts'
 import { readClientOptions } from '../transport/certificate-files.ts'
 import { isLoopback } from '../transport/own-addresses.ts'
 
-/** The handshake has shown a certificate that is not trusted. Nothing was sent. */
+/** The server presented an untrusted certificate. No data was sent. */
 export class UntrustedNode extends Error {}
 
 export async function connectTls(
@@ -29,7 +29,8 @@ export async function connectTls(
     host,
     port,
     ...(isIP(host) === 0 && { servername: host }),
-    // The certificate of a node names the addresses of its clients, and seldom loopback. Its CA is still checked.
+    // A node's certificate lists the addresses that clients use, which rarely include loopback. The CA is still
+    // verified.
     ...(isLoopback(host) && options.ca !== undefined && { checkServerIdentity: () => undefined }),
     // The check follows below, before anything is sent.
     rejectUnauthorized: false,
@@ -38,14 +39,15 @@ export async function connectTls(
     socket.destroy()
     throw error
   })
-  // The CA of a node's file may be that of its clients only. The node then proves itself by the certificate of that file.
+  // The configured CA may only cover client certificates, so also accept a node that presents the configured
+  // certificate itself.
   const own = options.cert === undefined ? undefined : new X509Certificate(options.cert)
   if (socket.authorized || own?.raw.equals(socket.getPeerCertificate().raw ?? Buffer.alloc(0))) return socket
   socket.destroy()
   throw new UntrustedNode(`the certificate at ${host} is not trusted (${socket.authorizationError})`)
 }
 
-/** A client of a node on this machine that has this configuration. */
+/** Connects to a local node that uses this configuration. */
 export async function connectToNode(
   config: Config,
   host: string,

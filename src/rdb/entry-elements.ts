@@ -1,12 +1,12 @@
 /**
- * Entry elements [Machine]: walks over the bytes of an entry (store/entry-codec.ts) that this process has made. A string, a stream
- * and a JSON document count as one element.
+ * Iterates over the elements of an entry that this process encoded (store/entry-codec.ts). A string, stream or JSON
+ * document counts as a single element.
  */
 import { ByteReader } from '../store/byte-writer.ts'
 import { TYPE_HASH, TYPE_JSON, TYPE_LIST, TYPE_SORTED_SET, TYPE_STREAM, TYPE_STRING } from '../store/entry.ts'
 import { HASH_FORM } from '../store/hashes/hash.ts'
 
-/** The entry is bytes[start, length). By default it starts at 0, as in a ByteWriter of its own. */
+/** The entry occupies bytes[start, length). `start` defaults to 0, so a ByteWriter can be passed directly. */
 export interface EncodedEntry {
   readonly bytes: Buffer
   readonly start?: number
@@ -19,11 +19,11 @@ export class EntryElements {
   /** A hash whose fields may have an expiry. */
   readonly isExpiring: boolean
   readonly bytes: Buffer
-  /** The score of the present element, or the expiry of the field. */
+  /** The current element's score, or the current hash field's expiry. */
   number = 0
   start = 0
   stop = 0
-  /** Only fields have a value. */
+  /** Only set for hash fields. */
   valueStart = 0
   valueStop = 0
   readonly #input: ByteReader

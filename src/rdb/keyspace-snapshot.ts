@@ -41,7 +41,7 @@ const SCAN_KEYS = 4096
 const KEYS_PER_INDEX_WALK = 256
 /** More than SCAN_BYTES, so that reads catch up with writers that produce many before-images. */
 export const CHUNK_BYTES_MAX = 2 * 2 ** 20
-/** The memory of a name in a Set, besides its characters. */
+/** Memory overhead of a name in a Set, excluding its characters. */
 const NAME_OVERHEAD_BYTES = 64
 
 export const OVERFLOW =
@@ -49,7 +49,7 @@ export const OVERFLOW =
 const MISCOUNTED = 'a key was changed without being saved first, which is a bug: please report it'
 
 export class KeyspaceSnapshot implements SnapshotHooks {
-  /** Why the snapshot cannot be completed. It holds no memory then. */
+  /** Set if the snapshot has failed, in which case its memory has been released. */
   error: string | undefined
   readonly #space: Keyspace
   readonly #slots: Uint8Array
@@ -83,7 +83,7 @@ export class KeyspaceSnapshot implements SnapshotHooks {
     return this.#output.length + this.#skippedNameBytes
   }
 
-  /** Puts records that are not keys in front. Call it before the keyspace changes. */
+  /** Prepends non-key records. Must be called before the keyspace changes. */
   addPrefix(records: Buffer): void {
     this.#output.addRaw(records)
   }
@@ -135,7 +135,7 @@ export class KeyspaceSnapshot implements SnapshotHooks {
     return this.#cursorSlot < SLOT_COUNT
   }
 
-  /** Moves the cursor over entries of about `bytes` at most, within one slot. Returns their number. */
+  /** Advances the cursor by about `bytes` worth of entries, within one slot. Returns the number of entries visited. */
   #scan(bytes: number): number {
     const { entries, index } = this.#space
     const slot = this.#cursorSlot
@@ -155,7 +155,7 @@ export class KeyspaceSnapshot implements SnapshotHooks {
     return refs.length
   }
 
-  /** For an entry that this snapshot will not see again. */
+  /** Only call this for an entry that the snapshot will not see again. */
   #writeIfPending(ref: number): void {
     if (!this.#hasNewVersion(ref) && !this.#deleteSkipped(ref)) this.#write(ref)
   }
@@ -184,7 +184,7 @@ export class KeyspaceSnapshot implements SnapshotHooks {
     return hash >= this.#cursorHash
   }
 
-  /** True if the entry is being created, or this node has changed it since the start, under the term that it had then. */
+  /** True if the entry is being created, or if this node changed it after the snapshot started and within the same term. */
   #hasNewVersion(ref: number): boolean {
     const space = this.#space
     const version = space.entries.versionOf(ref)
@@ -220,12 +220,15 @@ export class KeyspaceSnapshot implements SnapshotHooks {
   }
 }
 
-/** RDB records that wait to be read. They are grouped by database, because an import sends one pipeline for each such run. */
+/**
+ * Buffers RDB records until they are read. They are grouped by database, because an import sends one pipeline per
+ * group.
+ */
 class RecordBuffer {
   length = 0
   /** The largest record since the buffer was last empty. */
   largestRecordBytes = 0
-  /** By database: the run of records that is still growing. */
+  /** The run of records currently being appended to, for each database. */
   readonly #openRuns = new Map<number, ByteWriter>()
   /** `writer` owns the bytes of a large record, until they have been read. */
   #finished: { bytes: Buffer; readonly writer?: ByteWriter }[] = []

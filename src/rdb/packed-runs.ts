@@ -1,12 +1,12 @@
 /**
- * Packed runs [Machine]: the four formats in which Redis keeps the elements of a small collection in one string.
+ * Reads the four compact encodings that Redis uses for small collections, and writes listpacks.
  *
- *   listpack   u32 bytes | u16 count | { element | its length, backwards }* | 255                  since Redis 7, and all streams
- *   ziplist    u32 bytes | u32 last | u16 count | { length of the one before | element }* | 255    until Redis 6
+ *   listpack   u32 bytes | u16 count | { element | backlen }* | 255               since Redis 7, and all streams
+ *   ziplist    u32 bytes | u32 tail | u16 count | { prevlen | element }* | 255    until Redis 6
  *   intset     u32 width | u32 count | integers
- *   zipmap     u8 count | { length field | length u8 free value }* | 255                           until Redis 2.4
+ *   zipmap     u8 count | { length field | length u8 free value }* | 255          until Redis 2.4
  *
- * The counts and the backward lengths are not trusted, and not needed.
+ * The count, backlen and prevlen fields are neither trusted nor needed.
  */
 import type { ByteWriter } from '../store/byte-writer.ts'
 import { corrupt } from './rdb-bytes.ts'
@@ -15,14 +15,14 @@ export type RunFormat = 'listpack' | 'ziplist' | 'intset' | 'zipmap'
 
 const HEAD_BYTES: Readonly<Record<RunFormat, number>> = { listpack: 6, ziplist: 10, intset: 8, zipmap: 1 }
 const END_MARK = 255
-/** The first byte of a length of five bytes, in a ziplist and a zipmap. */
+/** Marks a five-byte length in a ziplist or zipmap. */
 const LONG_LENGTH = 254
-/** The bytes of an integer, by its first byte. */
+/** Integer width in bytes, keyed by encoding byte. */
 const ZIPLIST_WIDTHS: Readonly<Record<number, number>> = { 254: 1, 192: 2, 240: 3, 208: 4, 224: 8 }
 const LISTPACK_WIDTHS: Readonly<Record<number, number>> = { 241: 2, 242: 3, 243: 4, 244: 8 }
 
 export class PackedRun {
-  /** The present element is this integer, or else bytes[start, stop). */
+  /** The current element if it is an integer. Otherwise it is bytes[start, stop). */
   integer: number | bigint | undefined
   start = 0
   stop = 0
@@ -41,7 +41,7 @@ export class PackedRun {
     this.#take(HEAD_BYTES[format])
   }
 
-  /** False: there are no more elements. */
+  /** Advances to the next element. Returns false at the end. */
   next(): boolean {
     const format = this.#format
     this.integer = undefined
@@ -54,17 +54,17 @@ export class PackedRun {
     return true
   }
 
-  /** Moves to an element that must follow. */
+  /** Advances to the next element, and throws if there is none. */
   expect(): this {
     return this.next() ? this : corrupt(`a ${this.#format}`)
   }
 
-  /** The present element, which must be an integer. */
+  /** The current element, which must be an integer. */
   get number(): number {
     return this.integer === undefined ? corrupt(`a ${this.#format}`) : Number(this.integer)
   }
 
-  /** Writes the present element as text, behind its length. */
+  /** Writes the current element as a length-prefixed string. */
   writeSized(out: ByteWriter): void {
     const { integer } = this
     if (integer === undefined) out.sized(this.bytes, this.start, this.stop)
@@ -126,12 +126,12 @@ export class PackedRun {
   }
 }
 
-/** The limits are those of Redis, three of which are one too low. */
+/** The thresholds match those in Redis, where three of them are off by one. */
 function backLengthBytes(size: number): number {
   return size < 128 ? 1 : size < 16383 ? 2 : size < 2097151 ? 3 : size < 268435455 ? 4 : 5
 }
 
-/** Only streams need this: all other types have a form without it. */
+/** Only needed for streams. All other types have an RDB encoding without listpacks. */
 export class ListpackWriter {
   readonly #out: ByteWriter
   #count = 0

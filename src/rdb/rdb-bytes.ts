@@ -1,18 +1,18 @@
 /**
- * RDB bytes [Machine]: the numbers, strings and the checksum of which Redis builds its files and the payloads of DUMP. The packages
- * for LZF and CRC-64 are native add-ons, or have no limit on their output.
+ * The primitives of RDB files and DUMP payloads: lengths, strings and the checksum. LZF and CRC-64 are implemented here
+ * because the available packages are native add-ons or do not limit their output size.
  *
  *   length   00xxxxxx | 01xxxxxx u8 | 0x80 u32 | 0x81 u64                     big endian
  *   string   length bytes | 0xc0 i8 | 0xc1 i16 | 0xc2 i32 | 0xc3 length length LZF
- *   payload  body | u16 version | u64 CRC-64 of all before                    little endian
+ *   payload  body | u16 version | u64 CRC-64 of the preceding bytes           little endian
  */
 import { type ByteRange, viewOf } from '../../resp/index.ts'
 import type { ByteWriter } from '../store/byte-writer.ts'
 
-/** `short`: the bytes end too early. `foreign`: a value that the mesh cannot hold. */
+/** `short` means truncated input, and `foreign` means data that the mesh does not support. */
 export type RdbFault = 'short' | 'corrupt' | 'foreign' | 'too-large'
 
-/** Ends the reading of a value at any depth. `attempt` makes a result of it. */
+/** Thrown to abort parsing at any depth. `attempt` converts it to a return value. */
 export class RdbError extends Error {
   readonly fault: RdbFault
 
@@ -35,9 +35,9 @@ export function corrupt(what: string): never {
   throw new RdbError('corrupt', `${what} is corrupt`)
 }
 
-/** What Redis 5 has written. All later servers read it. */
+/** The RDB version of Redis 5, which all later servers can read. */
 export const OLDEST_VERSION = 9
-/** Valkey counts from here, and gives its own meaning to the types above 21. */
+/** Valkey's own RDB versions start here, and assign different meanings to the types above 21. */
 export const VALKEY_VERSION = 80
 
 const LENGTH_14_BITS = 0x40
@@ -45,7 +45,7 @@ const LENGTH_32_BITS = 0x80
 const LENGTH_64_BITS = 0x81
 const INTEGER_STRING = 0xc0
 const LZF_STRING = 0xc3
-/** Three bytes of LZF give at most 264. */
+/** Three bytes of LZF expand to at most 264. */
 const LZF_RATIO_MAX = 88
 export const CHECKSUM_BYTES = 8
 export const FOOTER_BYTES = 2 + CHECKSUM_BYTES
@@ -54,9 +54,9 @@ export class RdbReader {
   readonly bytes: Buffer
   position: number
   readonly end: number
-  /** No string, and no value, may become longer than this. */
+  /** Maximum decoded size of a string or value. */
   readonly bytesMax: number
-  /** The string that was read last is text[start, stop). It stays valid. */
+  /** The last string read is text[start, stop). Later reads do not overwrite its bytes. */
   text: Buffer
   start = 0
   stop = 0
@@ -68,7 +68,7 @@ export class RdbReader {
     this.bytesMax = bytesMax
   }
 
-  /** Moves over so many bytes, and returns where they begin. */
+  /** Consumes `count` bytes and returns their start offset. */
   take(count: number): number {
     if (count > this.end - this.position) throw new RdbError('short', 'unexpected end of data')
     this.position += count
@@ -130,13 +130,13 @@ export class RdbReader {
     return this.text.subarray(this.start, this.stop)
   }
 
-  /** The same as a range, which costs far less than a buffer. */
+  /** Like `buffer`, but returns a range, which is much cheaper to create. */
   range(): ByteRange {
     this.string()
     return { bytes: this.text, start: this.start, end: this.stop }
   }
 
-  /** Moves over a string, and does not expand it. */
+  /** Skips a string without decompressing it. */
   skipString(): void {
     if (this.bytes[this.position] !== LZF_STRING) return this.string()
     this.take(1)
@@ -150,7 +150,7 @@ export class RdbReader {
       throw new RdbError('too-large', `a value is larger than ${this.bytesMax} bytes`)
   }
 
-  /** LZF has two kinds of items: up to 32 literal bytes, and a copy of earlier output. */
+  /** Decompresses LZF, which consists of literal runs of up to 32 bytes and back-references to earlier output. */
   #expand(): Buffer {
     const { bytes } = this
     const storedLength = this.length()
@@ -199,7 +199,7 @@ export function writeString(out: ByteWriter, bytes: Uint8Array, start = 0, end =
 }
 
 export function writeTime(out: ByteWriter, timeMs: number): void {
-  // The latest expiry is kept as 2^63, which is one too many.
+  // The maximum expiry rounds up to 2^63 as a double, which overflows an int64 by one.
   const high = Math.min(Math.floor(timeMs / 2 ** 32), 2 ** 31 - 1)
   out.u32(Math.min(timeMs - high * 2 ** 32, 2 ** 32 - 1))
   out.u32(high >>> 0)
@@ -210,7 +210,7 @@ export function writeFooter(out: ByteWriter, version: number, start = 0): void {
   new Checksum().add(out.bytes, start, out.length).write(out)
 }
 
-/** The bytes in the payload of a string. Undefined: they are encoded, or more than 16,383. */
+/** Extracts the value from a string's DUMP payload. Returns undefined if it is encoded or longer than 16,383 bytes. */
 export function plainStringOf(payload: Buffer): Buffer | undefined {
   const input = new RdbReader(payload, 1, payload.length - FOOTER_BYTES, payload.length)
   if (!input.isAtPlainString) return undefined
@@ -225,11 +225,11 @@ export function versionOfPayload(bytes: Buffer, start: number, end: number): num
   return new Checksum().add(bytes, start, sumAt).isAt(bytes, sumAt) ? bytes.readUInt16LE(sumAt - 2) : -1
 }
 
-/** Filled at the first use. For each of eight bytes, and each of its values: the low and the high half. */
+/** Slicing-by-8 tables (8 x 256 entries), split into low and high 32 bits. Filled on first use. */
 const LOW = new Int32Array(2048)
 const HIGH = new Int32Array(2048)
 
-/** CRC-64/Jones, reflected, in two halves of 32 bits. It takes eight bytes in a step. */
+/** Reflected CRC-64/Jones, computed in two 32-bit halves, eight bytes at a time. */
 export class Checksum {
   #low = 0
   #high = 0

@@ -1,7 +1,7 @@
 /**
- * RDB file [Machine]: reads and writes the records of a file, as the bytes come. Neither side holds more than one value.
+ * Streaming reader and writer for RDB file records. Neither needs to hold more than one value in memory.
  *
- *   file   REDIS0009 or VALKEY080 | records | 255 | u64 CRC-64 of all before, or 0
+ *   file   REDIS0009 or VALKEY080 | records | 255 | u64 CRC-64 of the preceding bytes, or 0
  *   key    { expiry, idle time, frequency, metadata }* | type | name | value
  */
 import type { ByteRange } from '../../resp/index.ts'
@@ -27,23 +27,26 @@ import { readValue, skipModuleItems, skipValue } from './read-value.ts'
 const HEADER_BYTES = 9
 const FIRST_VERSION_WITH_CHECKSUM = 5
 
-/** The auxiliary field of our exports that says what is one point in time: `all-keys` or `per-slot`. */
+/** Auxiliary field in our exports that gives the scope of point-in-time consistency: `all-keys` or `per-slot`. */
 export const CONSISTENCY_FIELD = 'hypercache-consistency'
-/** The beginning of the error that a node sends in place of a file, or of its remainder. */
+/** Prefix of the error that a node sends instead of the file, or instead of its remainder. */
 export const SNAPSHOT_FAILED = 'ERR the snapshot has failed: '
 
 const scratch = new ByteWriter()
 
-/** A key with its value, as DUMP gives it. */
+/** A key with its DUMP payload. */
 export interface DumpedKey {
   readonly database: number
   readonly name: Buffer
-  /** 0: none. */
+  /** 0 if the key does not expire. */
   readonly expiryMs: number
   readonly payload: Buffer
 }
 
-/** A key as it lies in the bytes of a file. An import sends those bytes on, so the buffers are made only on demand. */
+/**
+ * A view of a key within a file's bytes. An import forwards those bytes directly, so Buffers are only created on
+ * demand.
+ */
 export class FileKey implements DumpedKey {
   readonly kind = 'key'
   database = 0
@@ -51,7 +54,7 @@ export class FileKey implements DumpedKey {
   /** The value, if it is a short string that is not encoded. */
   plain: ByteRange | undefined
   readonly nameRange: ByteRange
-  /** The value as the file has it. */
+  /** The value as encoded in the file. */
   readonly body: ByteRange
   readonly type: number
   readonly #version: number
@@ -93,7 +96,7 @@ function bufferOf({ bytes, end, start }: ByteRange): Buffer {
 
 export type RdbRecord =
   | FileKey
-  /** A value that only a module can hold. */
+  /** A value of an unsupported module type. */
   | { readonly kind: 'foreign'; readonly name: Buffer; readonly what: string }
   | { readonly kind: 'library'; readonly source: Buffer }
   | { readonly kind: 'auxiliary'; readonly name: string; readonly value: Buffer }
@@ -105,18 +108,21 @@ export class RdbFileReader {
   #version = 0
   #database = 0
   #expiryMs = 0
-  /** Of the key that is being read. */
+  /** Name of the key being read, for error messages. */
   #name: ByteRange | undefined
   readonly #checksum = new Checksum()
   readonly #entry = new ByteWriter()
   readonly #checksValues: boolean
 
-  /** Without `checksValues`, damage inside a value may show only at RESTORE, or in the checksum of the file. */
+  /** Without `checksValues`, corruption inside a value may only be detected by RESTORE or by the file checksum. */
   constructor(checksValues = true) {
     this.#checksValues = checksValues
   }
 
-  /** After the fault `short` the input is where it was: call again with more bytes. A record shares memory with the input. */
+  /**
+   * Reads the next record, which shares memory with the input. On a `short` error nothing is consumed, so the call can
+   * be repeated with more bytes.
+   */
   next(input: RdbReader): RdbRecord | RdbError {
     const start = input.position
     this.#name = undefined
@@ -135,7 +141,7 @@ export class RdbFileReader {
     this.#version = Number(/^(?:REDIS\d|VALKEY)(\d{3})$/.exec(header)?.[1] ?? 0)
     if (this.#version === 0)
       throw new RdbError('corrupt', 'this is not an RDB file: it does not begin with REDIS or VALKEY')
-    // Else one damaged byte would turn off the check of all others.
+    // Otherwise a single corrupt version byte would disable the checksum.
     if (this.#version < FIRST_VERSION_WITH_CHECKSUM)
       throw new RdbError(
         'foreign',
@@ -158,7 +164,7 @@ export class RdbFileReader {
     return OTHER
   }
 
-  /** False: this is no opcode that may be skipped. */
+  /** Skips an ignorable record. Returns false if the opcode is not one. */
   #skips(input: RdbReader, opcode: number): boolean {
     const skipLengths = (count: number): void => {
       for (let left = count; left > 0; left--) input.length()
@@ -188,7 +194,7 @@ export class RdbFileReader {
     const name = (this.#name = input.range())
     const start = input.position
     const out = this.#entry
-    // A value has no length: only reading it shows where it ends.
+    // Values have no length prefix, so finding the end requires parsing.
     out.clear()
     const plain = type === RDB.string && input.isAtPlainString ? input.range() : undefined
     const isRead = plain !== undefined || (!this.#checksValues && skipValue(input, type))
@@ -211,14 +217,14 @@ export class RdbFileReader {
   }
 }
 
-/** A name for people, with a limited length. */
+/** Formats a key name for display, truncating it if necessary. */
 export function shown(name: Buffer): string {
   return JSON.stringify(name.toString('utf8', 0, 100)) + (name.length > 100 ? '...' : '')
 }
 
 /**
- * The header comes before any key is known, so it names the oldest version. Servers read each value by its own type, and refuse the
- * file if they do not know one.
+ * The header is written before any key is known, so it declares the oldest version. Servers decode each value by its
+ * own type, and reject the file if they do not know one.
  */
 export class RdbFileWriter {
   readonly #out = new ByteWriter()
@@ -240,7 +246,7 @@ export class RdbFileWriter {
     writeString(this.#out, source)
   }
 
-  /** Records that are encoded already, and that select their own databases. */
+  /** Appends already encoded records, which must select their own databases. */
   addRecords(bytes: Buffer): void {
     this.#out.raw(bytes, 0, bytes.length)
     this.#database = -1
@@ -262,7 +268,7 @@ export class RdbFileWriter {
     out.raw(payload, 1, payload.length - FOOTER_BYTES)
   }
 
-  /** The bytes since the last call. */
+  /** Returns the bytes written since the last call. */
   take(isLast = false): Buffer {
     const out = this.#out
     if (isLast) out.u8(OPCODE.end)

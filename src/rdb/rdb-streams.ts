@@ -1,11 +1,11 @@
 /**
- * RDB streams [Rule]: reads the five RDB forms of a stream as the edits that build it (store/streams/stream-edits.ts), and writes
- * the two oldest forms.
+ * Reads the five RDB stream encodings as a sequence of edits that rebuild the stream (store/streams/stream-edits.ts),
+ * and writes the two oldest encodings.
  *
  *   stream   nodes | length | last id | first id, highest deleted id, entries added | groups | producers
- *   node     id | listpack: live, deleted, number of fields, fields, 0, entries
- *   entry    flags, id as a distance from that of the node, values or { number of pairs, pairs }, number of these items
- *   group    name | last id | entries read | pending: id, time, count | consumers: name, times, ids | ids given back
+ *   node     id | listpack: live count, deleted count, field count, fields, 0, entries
+ *   entry    flags, id as a delta from the node's id, values or { pair count, pairs }, item count
+ *   group    name | last id | entries read | pending: id, time, count | consumers: name, times, ids | NACKed ids
  */
 import { Args } from '../../resp/index.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
@@ -29,7 +29,7 @@ import { RDB } from './rdb-types.ts'
 const DELETED = 1
 const SAME_FIELDS = 2
 const ID_BYTES = 16
-/** What a pending entry takes while it is read. */
+/** Estimated memory per pending entry during parsing. */
 const PENDING_BYTES = 128
 const LOW_LIMIT = 10n ** BigInt(LOW_DIGITS)
 
@@ -38,14 +38,17 @@ type Id = readonly [ms: bigint, sequence: bigint]
 interface Consumer {
   readonly name: string
   readonly seenMs: number
-  /** Where the ids of its pending entries lie in the input. */
+  /** Input offsets of the ids of the consumer's pending entries. */
   readonly ids: readonly number[]
 }
 
 /** The fields and values of one entry, or one listpack. */
 const scratch = new ByteWriter()
 
-/** `isForDigest`: without the ends of nodes, times and counters. A replica of Redis does not have the same ones either. */
+/**
+ * `isForDigest` omits node boundaries, timestamps and counters, which can differ even between a Redis primary and its
+ * replica.
+ */
 export function readStream(input: RdbReader, type: number, out: ByteWriter, isForDigest: boolean): void {
   out.u8(TYPE_STREAM)
   out.f64(0)
@@ -129,7 +132,10 @@ function readGroup(input: RdbReader, type: number, edits: EditWriter, isForDiges
   }
 }
 
-/** An entry that was given back has no consumer. XPENDING of Redis shows an empty name for it, so that consumer gets it. */
+/**
+ * A NACKed entry has no consumer. XPENDING in Redis shows an empty name for it, so it is assigned to the consumer with
+ * that name.
+ */
 function readConsumers(input: RdbReader, type: number): Consumer[] {
   const consumers: Consumer[] = []
   for (let left = input.length(); left > 0; left--) {
@@ -156,7 +162,7 @@ function readName(input: RdbReader): string {
   return name.length <= NAME_BYTES_MAX ? name.toString('latin1') : corrupt('a consumer group')
 }
 
-/** The mesh has no XADD IDMP, so no producer can repeat such a request here. */
+/** Skips the idempotent-producer state, which is not needed because the mesh does not support XADD IDMP. */
 function skipProducers(input: RdbReader): void {
   readId(input)
   for (let producers = input.length(); producers > 0; producers--) {
@@ -169,7 +175,7 @@ function skipProducers(input: RdbReader): void {
   readId(input)
 }
 
-/** Two lengths. */
+/** Reads an id encoded as two RDB lengths. */
 function readId(input: RdbReader): StreamId {
   return streamIdOf([input.bigLength(), input.bigLength()])
 }
@@ -188,7 +194,7 @@ function idOf({ msHigh, msLow, sequenceHigh, sequenceLow }: StreamId): Id {
   return [BigInt(msHigh) * LOW_LIMIT + BigInt(msLow), BigInt(sequenceHigh) * LOW_LIMIT + BigInt(sequenceLow)]
 }
 
-/** Writes the type and the value. The form of Redis 5 has no counters, so it serves only a stream whose counters say nothing. */
+/** Writes the type and the value. The Redis 5 encoding has no counters, so it is only used if they carry no information. */
 export function writeStream(stream: Stream, out: ByteWriter): void {
   const { entriesAdded, groups, lastId, length, maxDeletedId, nodes } = stream
   const hasCounters = entriesAdded !== length || !maxDeletedId.isZero || groups.size > 0

@@ -1,4 +1,6 @@
-/** RDB types [Table]: the byte before each value, and the opcodes that stand in its place in a file. */
+/**
+ * RDB value types, and the opcodes that can appear in place of a type byte.
+ */
 
 export const RDB = {
   string: 0,
@@ -18,24 +20,24 @@ export const RDB = {
   hashListpack: 16,
   sortedSetListpack: 17,
   listOfListpacks: 18,
-  /** Redis 7.0: with the counters of the stream and its groups. */
+  /** Redis 7.0: adds stream and group counters. */
   streamWithCounters: 19,
   setListpack: 20,
-  /** Redis 7.2: with a second time for each consumer. */
+  /** Redis 7.2: adds each consumer's active time. */
   streamWithActiveTimes: 21,
   /** Valkey 9. Redis has used this number for something else. */
   valkeyExpiringHash: 22,
   /** Redis 7.4. */
   expiringHash: 24,
   expiringHashListpack: 25,
-  /** Redis 8.6: with the requests that producers must not repeat. */
+  /** Redis 8.6: adds idempotent-producer state. */
   streamWithProducers: 26,
-  /** Redis 8.8: with the pending entries that consumers have given back. */
+  /** Redis 8.8: adds pending entries that consumers have NACKed. */
   streamWithNacks: 27,
 } as const
 
 export const OPCODE = {
-  /** Redis only: what modules keep beside a key. */
+  /** Redis only: per-key module metadata. */
   keyMetadata: 243,
   slotSizes: 244,
   function: 245,
@@ -57,17 +59,17 @@ export const VERSION_OF_TYPE: Readonly<Record<number, number>> = {
   [RDB.valkeyExpiringHash]: 80,
 }
 
-/** The values of modules consist of these items. */
+/** Opcodes within a module value. */
 export const MODULE_ITEM = { end: 0, signed: 1, unsigned: 2, float: 3, double: 4, string: 5 } as const
 
 const MODULE_LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 
-/** The id of a module's type has six bits for each of nine letters, and ten for the version of its encoding. */
+/** A module type id consists of nine 6-bit characters and a 10-bit encoding version. */
 export function moduleNameOf(id: bigint): string {
   return Array.from({ length: 9 }, (_, at) => MODULE_LETTERS[Number((id >> BigInt(58 - 6 * at)) & 63n)]).join(
     '',
   )
 }
 
-/** `ReJSON-RL` in encoding 3: one string with the text. RedisJSON 2 and valkey-json write that. */
+/** `ReJSON-RL` encoding 3, a single string of JSON text, as written by RedisJSON 2 and valkey-json. */
 export const JSON_MODULE_ID = 0x45e25238df912c03n

@@ -1,6 +1,7 @@
 /**
- * Read value [Table]: turns a value of any RDB type into the bytes of an entry (store/entry-codec.ts). So the store builds it with
- * its own functions, and never adopts foreign bytes. No count is trusted: each element must be there before it takes memory.
+ * Converts a value of any RDB type to an encoded entry (store/entry-codec.ts). The store then builds the value with its
+ * own functions and never adopts untrusted bytes. Counts are not trusted either: memory is only allocated for elements
+ * that are actually present.
  */
 import type { ByteWriter } from '../store/byte-writer.ts'
 import { TYPE_HASH, TYPE_JSON, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STRING } from '../store/entry.ts'
@@ -10,7 +11,7 @@ import { corrupt, RdbError, type RdbReader, VALKEY_VERSION } from './rdb-bytes.t
 import { readStream } from './rdb-streams.ts'
 import { JSON_MODULE_ID, MODULE_ITEM, moduleNameOf, RDB } from './rdb-types.ts'
 
-/** What an element takes in the store beside its bytes, at least. */
+/** Minimum per-element overhead in the store. */
 const ELEMENT_BYTES = 16
 const PLAIN_NODE = 1
 const SPECIAL_SCORES: Readonly<Record<number, number>> = { 253: Number.NaN, 254: 1 / 0, 255: -1 / 0 }
@@ -57,8 +58,8 @@ const STREAMS: readonly number[] = [
 ]
 
 /**
- * Appends an entry without expiry to `out`, which must be empty. Throws RdbError. `isForDigest`: leaves out what differs between
- * equal streams. Returns what the value is if only a module can hold it; it is skipped then.
+ * Writes an entry without expiry to `out`, which must be empty. Throws RdbError. `isForDigest` omits details that can
+ * differ between equal streams. For an unsupported module type, skips the value and returns a description of it.
  */
 export function readValue(
   input: RdbReader,
@@ -80,7 +81,7 @@ export function readValue(
   return undefined
 }
 
-/** Moves over a value of a common type, and does not look into its strings. False: only `readValue` finds its end. */
+/** Skips a value of a common type without decoding its strings. Returns false if the type requires `readValue`. */
 export function skipValue(input: RdbReader, type: number): boolean {
   if (SINGLE_STRINGS.includes(type)) input.skipString()
   else if (type === RDB.set || type === RDB.listOfListpacks) {
@@ -136,7 +137,7 @@ function nodes(elements: Elements): Elements {
   }
 }
 
-/** A long element of a list has a node to itself. */
+/** A large list element is stored in its own plain quicklist node. */
 function plainOr(elements: Elements): Elements {
   return (input, out) => {
     if (input.length() !== PLAIN_NODE) return elements(input, out)
@@ -145,7 +146,7 @@ function plainOr(elements: Elements): Elements {
   }
 }
 
-/** A score or an expiry follows its element in Redis, and precedes it here. */
+/** A score or expiry follows its element in RDB, but precedes it in our encoding. */
 function numbered<From>(
   copy: (from: From, out: ByteWriter) => void,
   read: (from: From) => number,
@@ -202,7 +203,7 @@ function readFieldExpiry(input: RdbReader): number {
   return expiryMs === -1 ? 0 : Math.max(1, expiryMs)
 }
 
-/** The earliest expiry, then before each field its distance from that, plus one. */
+/** The format is the earliest expiry, then each field preceded by its delta from that plus one (0 for no expiry). */
 function readExpiringFields(input: RdbReader, out: ByteWriter): number {
   const firstMs = input.timeMs()
   return counted(() => {
@@ -223,7 +224,7 @@ function nextExpiry(run: PackedRun): number {
 
 function readModule(input: RdbReader, out: ByteWriter): string | undefined {
   const id = input.bigLength()
-  // Encoding 2 has more items behind the text.
+  // Encoding 2 has additional items after the text.
   const isJson = id === JSON_MODULE_ID || id === JSON_MODULE_ID - 1n
   if (isJson) {
     if (input.length() !== MODULE_ITEM.string) corrupt('a JSON document')

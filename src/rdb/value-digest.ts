@@ -1,6 +1,6 @@
 /**
- * Value digest [Rule]: 64 bits that are the same for equal values, whichever server has dumped them, in whichever encoding and
- * order. They find accidents, and are no defence against an attacker.
+ * Computes a 64-bit digest that is the same for equal values, regardless of which server dumped them and in what
+ * encoding or order. It detects accidental differences and is not cryptographically secure.
  */
 import { ByteWriter } from '../store/byte-writer.ts'
 import { TYPE_JSON, TYPE_LIST } from '../store/entry.ts'
@@ -9,14 +9,17 @@ import { EntryElements } from './entry-elements.ts'
 import { attempt, FOOTER_BYTES, RdbError, RdbReader } from './rdb-bytes.ts'
 import { readValue } from './read-value.ts'
 
-/** Of a value that the mesh can hold, as an entry. */
+/** Maximum size of a value, encoded as an entry, that the mesh can store. */
 export const VALUE_BYTES_MAX = 600 * 2 ** 20
 
 const shared = new ByteWriter()
 const lanes = new Int32Array(2)
 const number = Buffer.alloc(8)
 
-/** The entry of a payload, by default valid until the next call; or what it is, if the mesh cannot hold it. */
+/**
+ * Decodes a payload to an entry, which by default is only valid until the next call. Returns a reason if the mesh
+ * cannot store it.
+ */
 export function entryOfPayload(payload: Buffer, isForDigest = false, entry = shared): ByteWriter | string {
   const end = payload.length - FOOTER_BYTES
   if (end < 1) return 'that cannot be read'
@@ -26,7 +29,10 @@ export function entryOfPayload(payload: Buffer, isForDigest = false, entry = sha
   return result instanceof RdbError ? `that cannot be read: ${result.message}` : (result ?? entry)
 }
 
-/** Fields that have ended at `nowMs` do not count. Empty: no element counts. Undefined: the mesh cannot hold the value. */
+/**
+ * Ignores hash fields that have expired at `nowMs`. Returns an empty string if no elements remain, and undefined if the
+ * mesh cannot store the value.
+ */
 export function digestOf(payload: Buffer, nowMs: number): string | undefined {
   const from = entryOfPayload(payload, true)
   if (typeof from === 'string') return undefined

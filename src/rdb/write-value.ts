@@ -1,6 +1,6 @@
 /**
- * Write value [Rule]: turns an entry into the oldest RDB type that holds all of it, without compression. Redis 5 to 8 and Valkey
- * read these types. They have no common type for fields with an expiry, so that one depends on who is to read it.
+ * Encodes an entry, uncompressed, as the oldest RDB type that can represent it. Redis 5 to 8 and Valkey read these
+ * types. They have no common type for expiring hash fields, so that one depends on the target server.
  */
 import type { ByteWriter } from '../store/byte-writer.ts'
 import {
@@ -39,7 +39,7 @@ export function writePayload(space: Keyspace, ref: number, out: ByteWriter): voi
   writeFooter(out, VERSION_OF_TYPE[out.bytes[0]!] ?? OLDEST_VERSION)
 }
 
-/** Appends the RDB type of an entry, and then its value. A small node has no room for a second copy, so it is converted in place. */
+/** Appends an entry's RDB type and value. Converts in place, because a small node lacks the memory for a second copy. */
 export function writeTypeAndValue(space: Keyspace, ref: number, out: ByteWriter): void {
   const entryBytes = space.entries.bytesOf(ref)
   // The gap keeps the output from overtaking the input.
@@ -54,7 +54,7 @@ export function writeTypeAndValue(space: Keyspace, ref: number, out: ByteWriter)
   writeValue(entry, out, false)
 }
 
-/** Writes the type and the value of an entry that is no stream. */
+/** Writes the type and value of any entry except a stream. */
 export function writeValue(from: EncodedEntry, out: ByteWriter, isForValkey: boolean): void {
   const elements = new EntryElements(from)
   const firstMs = elements.isExpiring ? firstExpiryOf(new EntryElements(from)) : 0

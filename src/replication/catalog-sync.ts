@@ -1,12 +1,15 @@
 /**
- * Catalog sync [Machine]: keeps one catalog (loaded scripts, function libraries, users, or directives) equal on all nodes.
+ * Synchronizes one catalog (loaded scripts, function libraries, users or directives) across all nodes.
  *
- * A node sends its own changes to all peers at once. For what that misses - a node that joins or was away, a sender that died
- * halfway - each node compares digests with every peer that has not confirmed its latest change. If the digests differ, it sends
- * the entries that have changed since that peer last confirmed. A catalog without changes causes no traffic.
+ * A node broadcasts its own changes immediately. To cover nodes that join or were offline, and senders that die
+ * mid-broadcast, each node also compares digests with every peer that has not acknowledged its latest change. If they
+ * differ, it sends the entries changed since that peer's last acknowledgment. An unchanged catalog generates no
+ * traffic.
  *
- *   { f64 version | u32 length | name | u8 0 = tombstone | u32 length | source | u32 count | contents }*
- *   contents, if the count of functions is not 0: f64 kept bytes | { u32 length | name | u32 flags | u8 0 = none | u32 length | description }*
+ *   entries    { f64 version | u32 length | name | u8 0 = tombstone | u32 length | source | u32 count | contents }*
+ *   contents   f64 retained bytes | { u32 length | name | u32 flags | u8 0 = none | u32 length | description }*
+ *
+ * `contents` is present only if the function count is nonzero.
  */
 import { isCount } from '../../gossip/index.ts'
 import { bytesOf, type Catalog, type CatalogEntry, type LibraryContents } from '../scripting/catalog.ts'
@@ -20,19 +23,19 @@ export interface CatalogSyncPorts {
   readonly peers: PeerPort
   readonly handlers: Verbs
   readonly verb: VerbRow
-  /** Entries beyond this length follow in further frames, one after the other. Default: all leave in one frame. */
+  /** Entries beyond this size are sent sequentially in further frames. By default, all go in one frame. */
   readonly frameBytes?: number
-  /** True if the name belongs to the source. */
+  /** Whether the entry's name matches its source. */
   isValid(entry: CatalogEntry): boolean
-  /** True if a version lies too far in the future: it would leave no room for later changes. */
+  /** Whether a version is so far in the future that later changes could not supersede it. */
   isTooNew?(version: number, isTrusted: boolean): boolean
   /** Called when all entries of a frame are merged, if they have changed the catalog. */
   onMerged?(): void
-  /** Called after each frame that was taken. With it, a new link carries a frame also if the catalog is empty. */
+  /** Called after each accepted frame. If set, a frame is sent on every new link even when the catalog is empty. */
   onHeard?(peerId: string): void
-  /** The entry as this peer gets it; undefined: it must not get it. */
+  /** Returns the entry as this peer should see it, or undefined to withhold it. */
   shownTo?(peerId: string, entry: CatalogEntry): CatalogEntry | undefined
-  /** May this peer make such a change? Without this port, a peer with an edge key may make none. */
+  /** Authorizes a change from a peer authenticated with an edge key. If omitted, all such changes are denied. */
   mayChange?(peerId: string, kind: ChangeKind): boolean
 }
 
@@ -42,12 +45,12 @@ interface PeerProgress {
   /** The peer has all changes of this node's catalog up to this count. */
   changeCount: number
   isPending: boolean
-  /** Repairs that leave this peer out. */
+  /** Number of upcoming repair passes that skip this peer. */
   restCount: number
 }
 
 const DEADLINE_MS = 4000
-/** A peer without room refuses the entries each time, and they may have many megabytes. */
+/** Repair passes to skip after a failed send. A peer at capacity refuses every attempt, and each can be many megabytes. */
 const REST_COUNT = 10
 
 export class CatalogSync {
@@ -64,7 +67,7 @@ export class CatalogSync {
   onLinkUp(peerId: string): void {
     const progress = { changeCount: 0, isPending: false, restCount: 0 }
     this.#progress.set(peerId, progress)
-    // Without a comparison first: the entries must be there before the first request that this node forwards.
+    // Skip the digest comparison: the entries must arrive before the first request that this node forwards.
     if (this.catalog.changeCount > 0 || this.#ports.onHeard !== undefined)
       this.#catchUp(peerId, progress, false)
   }
@@ -82,7 +85,7 @@ export class CatalogSync {
     }
   }
 
-  /** `callback` gets the peer's digest, or undefined if the peer has not taken the entries. */
+  /** `callback` receives the peer's digest, or undefined if the peer did not accept the entries. */
   send(
     peerId: string,
     entries: readonly CatalogEntry[],
@@ -116,7 +119,7 @@ export class CatalogSync {
     else from.fail(correlation, 'script-cache-limit is reached')
   }
 
-  /** An edge node also sends back what it has got from data nodes. That changes nothing, so it needs no permission. */
+  /** An edge node also echoes entries it received from data nodes. Those are no-ops and need no permission. */
   #mayMake(peerId: string, entries: readonly CatalogEntry[], flushVersion: number): boolean {
     const may = (kind: ChangeKind): boolean => this.#ports.mayChange?.(peerId, kind) === true
     if (flushVersion > this.catalog.flushVersion && !may('flush')) return false
@@ -137,7 +140,7 @@ export class CatalogSync {
   }
 }
 
-/** How many of the first entries fit into so many bytes. The first one always does. */
+/** Returns how many leading entries fit in `bytesMax`. The first entry is always included. */
 function countWithin(entries: readonly CatalogEntry[], bytesMax: number): number {
   let bytes = 0
   for (const [at, entry] of entries.entries()) {

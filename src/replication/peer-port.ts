@@ -1,6 +1,6 @@
 /**
- * Peer port [Data]: how the parts of replication send requests to other owners, and how requests name keys. The pool of
- * links implements this port; tests bring their own.
+ * The interface that replication components use to send requests to other owners. It is implemented by the link pool
+ * and by test doubles. Also defines the encoding of key names in requests:
  *
  *   { u8 database | u32 length | key }*
  */
@@ -10,7 +10,7 @@ import type { Callback } from '../transport/link-ports.ts'
 import type { VerbRow } from '../transport/verbs.ts'
 
 export interface PeerPort {
-  /** The body is used during the call only; `callback` follows exactly once, and not within it. */
+  /** Does not retain `body`. Calls `callback` exactly once, asynchronously. */
   request(
     peerId: string,
     verb: VerbRow,
@@ -26,7 +26,7 @@ export interface PeerPort {
 /** Flags of the verb `read`. */
 export const READ_VERSIONS = 0
 export const READ_ENTRIES = 1
-/** Only from a complete copy: no entry in the reply then means that there is no such key. */
+/** Read only from a complete copy, so that a missing entry in the reply proves the key does not exist. */
 export const READ_AUTHORITATIVE = 2
 /** The reader has collected the uncommitted tail with its claim (atomic/tail-recovery.ts). */
 export const READ_AS_CLAIMANT = 4
@@ -41,7 +41,7 @@ export interface SlottedKey extends KeyName {
   readonly slot: number
 }
 
-/** Database and key as one string: the key of maps and sets. */
+/** Combines database and key into one string, for use in maps and sets. */
 export function nameOf(database: number, key: Buffer, start: number, end: number): string {
   return String.fromCharCode(database) + key.toString('latin1', start, end)
 }
@@ -55,7 +55,7 @@ export function writeKeyName(name: KeyName, out: ByteWriter): void {
   out.sized(name.key, 0, name.key.length)
 }
 
-/** Reads names of keys; malformed ones end the list early, with `isBroken` set. */
+/** Iterates over encoded key names. Stops early and sets `isBroken` on malformed input. */
 export class KeyNames {
   database = 0
   /** Position of the key in `bytes`. */

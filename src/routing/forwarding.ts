@@ -1,15 +1,17 @@
 /**
- * Forwards [Machine]: requests for keys whose primary is another node. All requests of one round of the event loop for one
- * node travel in one frame. Each has reserved its reply's place in the client's connection.
+ * Forwards requests to the primary of their keys. All requests for one node from one event loop iteration share a
+ * frame. Each request has a placeholder for its reply in the client's connection.
  *
- * A node that is not, or no longer, the primary replies so and has run nothing: its requests are routed again, a few times,
- * in order (client-order.ts). If no reply comes, a write may have been run. Its client is told so once the write can no longer
- * start (fencing.ts). A read is routed again, but it may be what has ended its primary. So it goes to one other node at most, only
- * if it is short, and with a mark. That node runs only plain reads (router.ts), and only up to a short reply (reply-limit.ts).
+ * A node that is not the primary refuses the requests without running them. They are rerouted in order, a limited
+ * number of times (client-order.ts). If no reply arrives, a write may have run, and the client is notified of the
+ * unknown outcome once the write can no longer start (fencing.ts). A read is rerouted, but it may be what crashed its
+ * primary. It is therefore retried on at most one other node, only if it is small, and with a failover flag. For
+ * flagged requests, that node runs only simple reads (router.ts) and limits the reply size (reply-limit.ts).
  *
- * With `together`, the connection is closed when a write's outcome is unknown, as a crashed Redis would. Every library is
- * prepared for that, whereas an unknown error ends a worker of Celery. But first it asks whether the write has left any trace
- * (in-doubt-frames.ts). Like a read, a write without a trace goes to one other node at most, and only if it is plain and short.
+ * In single-primary mode, the connection is closed when a write's outcome is unknown, as a crashed Redis would. Every
+ * client library handles that, whereas an unfamiliar error kills a Celery worker. Before closing, the coordinator
+ * checks whether the write's effects reached any other node (in-doubt-frames.ts). If not, the write is retried like a
+ * read: on at most one other node, and only if it is simple and small.
  */
 
 import { type Args, Spares } from '../../resp/index.ts'
@@ -67,10 +69,10 @@ import { isNotPrimary, isSignal, takeSignal } from './forwarding/signals.ts'
 const NO_SCRIPT_REPLY = Buffer.from(`-${NO_SCRIPT}\r\n`, 'latin1')
 
 export interface ForwardLimits {
-  /** Forwarded requests without a reply, and their bytes. Above this, new requests of clients are parked or refused. */
+  /** Limits on the number and total size of pending requests. Beyond them, new client requests are parked or refused. */
   countMax: number
   bytesMax: number
-  /** If one round has more bytes than this for one node, they leave in several frames. */
+  /** Frame size limit. Requests from one event loop iteration that exceed it are split across several frames. */
   frameBytes: number
 }
 
@@ -78,13 +80,13 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'clock' | 'connectionOf
   readonly fences: Pick<Fences, 'issue' | 'whenFenced'>
   readonly tracer?: ForwardTracer | null
   readonly inDoubt?: Pick<InDoubtFrames, 'decide' | 'isDeciding'>
-  /** May a write that is forwarded now be repeated at the next primary? */
+  /** Whether a write forwarded now may be retried on the next primary. */
   mayRepeat?(): boolean
-  /** Does this node know, as an owner, that it has promised the slot to this peer? */
+  /** Whether this node owns the slot and knows that it has promised it to this peer. */
   votesFor?(peerId: string, slot: number): boolean
   /**
-   * Sends a frame of requests, copied within the call. `callback` is called once, never within the call. `previous`: the
-   * number of the frame that the peer must take before this one, or 0.
+   * Sends a frame of requests. `body` is copied before this returns. `callback` is called exactly once, never
+   * synchronously. `previous` is the number of the frame that the peer must accept before this one, or 0.
    */
   request(
     peerId: string,
@@ -104,16 +106,19 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'clock' | 'connectionOf
     permit: Readonly<IssuedPermit>,
     abandonedFrame: number,
   ): void
-  /** The current primary of the slot, which may be this node; undefined: there is none. */
+  /** Returns the slot's current primary (possibly this node), or undefined if it has none. */
   primaryId(slot: number): string | undefined
-  /** The EVAL that does what this EVALSHA asks for; undefined: this node does not have the script either. */
+  /** Converts an EVALSHA to the equivalent EVAL. Returns undefined if this node does not have the script either. */
   withScript(request: Buffer): Buffer | undefined
-  /** True: the keys of the request have several primaries by now, and the callee takes it over. */
+  /** Takes over the request and returns true if its keys now span several primaries. */
   divide?(item: ForwardItem, request: Buffer): boolean
-  /** The client's connection, if closing it is how that client learns of an unknown outcome. Undefined: it needs an error. */
+  /**
+   * Returns the connection to close in order to report an unknown outcome, or undefined if the client needs an error
+   * reply.
+   */
   connectionToClose?(client: number): SessionConnection | undefined
   wake(): void
-  /** There is room again, after `hasRoom` has returned false. */
+  /** Called when capacity becomes available after `hasCapacity` has returned false. */
   onRoom(): void
 }
 
@@ -129,18 +134,17 @@ const FENCED_TRIES_MAX = 12
 const PERMIT_DOUBLINGS_MAX = 4
 /** More attempts would add load to a node that is overloaded. */
 const OVERLOADED_TRIES_MAX = 2
-/** Frames kept for reuse: allocating new buffers outside the JavaScript heap makes the garbage collector run often. */
+/** Frames are pooled because allocating off-heap buffers triggers frequent garbage collections. */
 const SPARES_MAX = 64
 const SPARE_ITEMS_MAX = 4096
 const RESENDS_MAX = 64
 /** Longer requests are not retried, because they may have made the primary run out of memory. */
 const REPEATED_BYTES_MAX = 2 ** 20
-/** Clients share this many counters of open requests. */
+/** Number of pending-request counters. Clients are hashed onto them. */
 const CLIENT_COUNTERS = 4096
-/** Nothing was run. */
 const NOT_RUN: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: false }
 
-/** One sending of a frame. */
+/** One attempt to send a frame. */
 interface Attempt {
   frame: Frame | null
   number: number
@@ -155,9 +159,8 @@ export class Forwards {
     rerouted: 0,
     failed: 0,
     overloaded: 0,
-    /** Requests that had to wait for room. */
+    /** Requests delayed by backpressure. */
     delayed: 0,
-    /** Frames that were sent again. */
     framesResent: 0,
     /** Writes that were sent again because the primary rejected their permit. */
     fenced: 0,
@@ -172,12 +175,12 @@ export class Forwards {
   readonly flow: FlowControl
   readonly order: ClientOrder
   #isRoomWanted = false
-  /** The items that `forward` takes come back here. */
+  /** Item pool. Items passed to `forward` are returned to it on completion. */
   readonly items = new Spares(SPARE_ITEMS_MAX, () => newItem())
-  /** One for each peer. */
+  /** Frames still being filled, at most one per peer. */
   readonly #open: Frame[] = []
   readonly #sent = new Numbered<Frame>()
-  /** By peer: the number of the last frame sent, which the peer must take before the next one. */
+  /** For each peer, the number of the last frame sent. The peer must accept it before the next one. */
   readonly #lastTo = new Map<string, number>()
   readonly #spares = new Spares(SPARES_MAX, () => new Frame())
   readonly #attempts = new Spares(SPARES_MAX, () => {
@@ -188,15 +191,15 @@ export class Forwards {
     }
     return attempt
   })
-  /** A reply may resume its client, whose request may end another frame within the call: that one gets a list of its own. */
+  /** Pooled for reentrancy: a reply may resume its client, whose next request may synchronously complete another frame. */
   readonly #ends = new Spares<number[]>(1, () => [])
   readonly #body = new ByteWriter()
   readonly #numbers = new Correlations()
   readonly #openCounts = new Uint32Array(CLIENT_COUNTERS)
-  /** Writes without a reply: by slot, and at the end those that may use any slot. */
+  /** Pending writes per slot. The last element counts writes that may touch any slot. */
   readonly #writeCounts = new Uint32Array(SLOT_COUNT + 1)
   #lastOrder = 0
-  /** The latest frame with a write that was given up; 0: none. */
+  /** Number of the latest frame with an abandoned write, or 0. */
   #abandonedFrame = 0
   /** When the permit of the latest fetch expires. Such a permit may cover a deferred write of any frame. */
   #fetchExpiresMs = 0
@@ -210,7 +213,7 @@ export class Forwards {
       fetchReplies: (peerId, client, bytes, lengthMax, callback) => {
         const permit = ports.fences.issue(peerId, PERMIT_WINDOW_MS)
         this.#fetchExpiresMs = Math.max(this.#fetchExpiresMs, permit.expiresMs)
-        // Frame numbers wrap around, so a very old one must not pass for a future one.
+        // Frame numbers wrap around, so a very old one must not be mistaken for a future one.
         if (isAfter(this.#abandonedFrame, this.#numbers.last)) this.#abandonedFrame = 0
         ports.fetchReplies(peerId, client, bytes, lengthMax, callback, permit, this.#abandonedFrame)
       },
@@ -232,8 +235,8 @@ export class Forwards {
   }
 
   /**
-   * May a client's request be forwarded? Ask before the request is touched: a request that has begun is never refused here.
-   * After false, `onRoom` reports when there is room.
+   * Whether there is capacity to forward a client request. Check this before starting the request, because `forward`
+   * never refuses one. After a false result, `onCapacity` is called when capacity becomes available.
    */
   hasRoom(bytes: number): boolean {
     if (this.#hasRoomFor(bytes)) return true
@@ -248,23 +251,26 @@ export class Forwards {
     return this.count < countMax && this.bytes < bytesMax && (!isLong || this.flow.hasRoom)
   }
 
-  /** False: all forwarded requests of the client have their replies. */
+  /** Whether the client may have forwarded requests awaiting a reply. False positives are possible. */
   mayHaveOpen(client: number): boolean {
     return this.#openCounts[client % CLIENT_COUNTERS]! > 0 || this.order.holds(client)
   }
 
-  /** Is a write under way that may change the slot? */
+  /** Whether an in-flight write may modify the slot. */
   isWriting(slot: number): boolean {
     return this.#writeCounts[slot] !== 0 || this.#writeCounts[SLOT_COUNT] !== 0
   }
 
-  /** Sends the request to `peerId` at the end of this round; the reply fills the item's place. The item belongs to this object from now on. */
+  /**
+   * Sends the request to `peerId` at the end of this event loop iteration. The reply fills the item's placeholder.
+   * Takes ownership of `item`.
+   */
   forward(peerId: string, args: Args, item: ForwardItem): void {
     this.counters.forwarded++
     this.#add(peerId, item, args.bytes, args.requestStart, args.requestEnd)
   }
 
-  /** The same for a request that this node made, given as raw bytes. */
+  /** Like `forward`, for an internally generated request given as raw bytes. */
   forwardRaw(peerId: string, raw: Buffer, item: ForwardItem): void {
     this.counters.forwarded++
     this.#add(peerId, item, raw, 0, raw.length)
@@ -297,7 +303,7 @@ export class Forwards {
     const { peerId } = frame
     const number = this.#numbers.next()
     frame.number = number
-    // It would overtake the frames that are in doubt.
+    // Sending now would overtake the in-doubt frames.
     if (this.#ports.inDoubt?.isDeciding(peerId)) return this.#onOutcome(peerId, frame, NOT_RUN)
     frame.previous = this.#lastTo.get(peerId) ?? 0
     this.#lastTo.set(peerId, number)
@@ -322,8 +328,8 @@ export class Forwards {
     // If the frame was sent again under another number, only the outcome of that attempt counts.
     if (frame.number !== number || this.#sent.get(number) !== frame) return
     const { peerId } = frame
-    // The peer did not take this frame, so the next frame must not name it as its predecessor. But one that was begun
-    // already has to come back too: its requests would overtake these.
+    // The peer did not accept this frame, so the next frame must not name it as its predecessor. The exception is a
+    // frame that is already being filled: it must be rejected too, or its requests would overtake these.
     const isUntaken = outcome.kind === 'failed' && !outcome.hasRunMaybe
     if (isUntaken && this.#lastTo.get(peerId) === number && this.#openTo(peerId) === undefined)
       this.#lastTo.set(peerId, frame.previous)
@@ -332,7 +338,10 @@ export class Forwards {
     else this.#onOutcome(peerId, frame, outcome)
   }
 
-  /** Reads are routed again at once. Writes stay open until they are fenced, and until it is known whether they left a trace. */
+  /**
+   * Reroutes reads immediately. Writes stay pending until they are fenced and it is known whether their effects reached
+   * another node.
+   */
   #onInDoubt(frame: Frame, outcome: ForwardOutcome): void {
     const { heads, items, number, peerId } = frame
     frame.isInDoubt = true
@@ -364,12 +373,13 @@ export class Forwards {
     })
   }
 
-  /** The primary had deferred this write, and the fetch of its reply has failed. */
+  /** Abandons a write that the primary deferred, after fetching its reply has failed. */
   #giveUpDeferred(frame: Frame, item: ForwardItem): void {
     const { order } = item
     frame.isInDoubt = true
     this.#fence(frame, [item], () => {
-      // A late fetch may have brought the reply meanwhile, and then the item may be in use for another request.
+      // A late fetch may have delivered the reply in the meantime, and the item may have been reused for another
+      // request.
       if (item.isDone || item.order !== order) return
       this.#failOpen(item)
       this.#complete(item, frame)
@@ -377,7 +387,10 @@ export class Forwards {
     })
   }
 
-  /** Calls `callback` once these writes of the frame can no longer start. Until then their clients send nothing that could overtake them. */
+  /**
+   * Calls `callback` once these writes can no longer start. Their clients are paused until then, so nothing overtakes
+   * the writes.
+   */
   #fence(frame: Frame, writes: readonly ForwardItem[], callback: () => void): void {
     if (this.#abandonedFrame === 0 || isAfter(frame.number, this.#abandonedFrame))
       this.#abandonedFrame = frame.number
@@ -388,7 +401,7 @@ export class Forwards {
     this.#ports.fences.whenFenced(frame.peerId, expiresMs, slots, callback)
   }
 
-  /** The peer has run no frame after `lastTaken` and never will: send them all again, in order. */
+  /** Resends all frames after `lastAccepted`, in order. The peer has not run any of them and never will. */
   #resend(refused: Frame, lastTaken: number): void {
     if (++refused.resendCount > RESENDS_MAX) return this.#onOutcome(refused.peerId, refused, NOT_RUN)
     const behind: Frame[] = []
@@ -397,7 +410,7 @@ export class Forwards {
       if (lastTaken === 0 || isAfter(frame.number, lastTaken)) behind.push(frame)
     }
     const { peerId } = refused
-    // Requests of the missing frame may wait for their next attempt. Then all that follow them have to wait too.
+    // Requests from the missing frame may be waiting for a retry, in which case all later ones must wait too.
     const mayOvertake = this.order.hasHeld
     const open = this.#openTo(peerId)
     if (mayOvertake && open !== undefined) {
@@ -471,14 +484,15 @@ export class Forwards {
     let own: Buffer | undefined
     for (let at = 0; at < items.length; at++) {
       const item = items[at]!
-      // A fetch has brought the reply already. If the peer sends a second one, it is dropped.
+      // A fetch has already delivered this reply, so ignore any duplicate.
       if (item.isDone) continue
       if (isDeferred(bytes, start, at)) {
         this.fetcher.add(peerId, clientOf(item.clientFlags), frame, item)
         continue
       }
       if (!this.#pass(item, bytes, ends[at]!, ends[at + 1]!)) {
-        // This reply has to wait for earlier ones of its client. Others may too, so all are copied at once.
+        // This reply must wait behind earlier replies to its client. Others may have to as well, so copy them all in
+        // one go.
         own ??= Buffer.from(bytes.subarray(ends[0]!, ends[items.length]!))
         this.#fill(frame, item, own, ends[at]! - ends[0]!, ends[at + 1]! - ends[0]!)
       }
@@ -489,13 +503,13 @@ export class Forwards {
     this.fetcher.go()
   }
 
-  /** True: the reply has gone straight into the output of its client. */
+  /** Tries to write the reply directly to the client's output, and returns whether it did. */
   #pass(item: ForwardItem, replies: Buffer, start: number, end: number): boolean {
     if (item.trace !== undefined || isSignal(replies, start)) return false
     return item.taker.sendSpan?.(item.place, replies, start, end) === true
   }
 
-  /** The item has its reply, or was sent again. */
+  /** Releases the accounting for an item that has received its reply or been requeued. */
   #complete(item: ForwardItem, frame: Frame): void {
     if (item.isDone) assertionFailed('Each forwarded request gets one reply.', { slot: item.slot })
     item.isDone = true
@@ -542,7 +556,7 @@ export class Forwards {
     else taker.fillReply(place, replies.subarray(start, end))
   }
 
-  /** True: the primary lacks a script that this node has, and gets the request again with the text of that script. */
+  /** If the primary replied NOSCRIPT and this node has the script, resends the request with the source and returns true. */
   #sendsScript(frame: Frame, item: ForwardItem, reply: Buffer): boolean {
     if (!reply.equals(NO_SCRIPT_REPLY)) return false
     const raw = this.#ports.withScript(frame.raws.bytes.subarray(item.start, item.end))
@@ -577,8 +591,9 @@ export class Forwards {
   }
 
   /**
-   * A write of this client has an unknown outcome. `fillReply` is called when its -TIMEOUT may be put in place, perhaps within the
-   * call. A closed connection reports all requests of the client as unknown, so it stays open until each has ended or is fenced.
+   * Reports that a write from this client has an unknown outcome. `fillReply` is called, possibly synchronously, when
+   * the -TIMEOUT reply may be filled in. Closing the connection makes the outcome of all the client's requests unknown,
+   * so it stays open until each has completed or is fenced.
    */
   reportUnknownOutcome(client: number, fillReply: () => void): void {
     const connection = this.#ports.connectionToClose?.(client)
@@ -586,7 +601,7 @@ export class Forwards {
     this.#disconnected.add(client)
     this.order.afterReplies(client, () => {
       this.#disconnected.delete(client)
-      // The first call sends the replies that are ready.
+      // Flush the replies that are ready before destroying the connection.
       connection.closeAfterFlush()
       connection.destroy('error')
       fillReply()
@@ -607,13 +622,14 @@ export class Forwards {
   }
 
   /**
-   * Sends a request that has changed nothing at `triedId` to the current primary of its slot: after a delay, or as soon as that is
-   * another node. The bytes are copied.
+   * Resends a request that had no effect on `triedId` to the slot's current primary, after a delay or as soon as the
+   * primary changes. The bytes are copied.
    */
   retry(item: ForwardItem, triedId: string, request: Buffer): void {
     if (item.tries.count >= TRIES_MAX) return this.#fail(item, UNREACHABLE)
     this.counters.rerouted++
-    // The first delay is cut short if another node seems to be the primary, so the second one is no longer.
+    // The first delay is skipped if another node appears to be the primary, so the backoff only starts after the
+    // second.
     const delayMs = RETRY_DELAY_MS * 2 ** Math.min(Math.max(0, item.tries.count - 1), 4)
     this.#sendLater(item, { ...item.tries, count: item.tries.count + 1 }, triedId, request, delayMs)
   }
@@ -632,7 +648,7 @@ export class Forwards {
     const peerId = this.#ports.primaryId(item.slot)
     const { endedId } = item.tries
     if (this.#disconnected.has(clientOf(item.clientFlags))) this.#fail(item, UNREACHABLE)
-    // A firewall refuses connections too. Then the process has not ended, and may have run the write.
+    // A refused connection may also come from a firewall. In that case the process is alive and may have run the write.
     else if (endedId !== undefined && (peerId ?? endedId) === endedId) this.#failOpen(item)
     else if (item.taker.reroute !== undefined) item.taker.reroute(item.place, item.tries, raw)
     else if (peerId === undefined) this.#fail(item, UNREACHABLE)
@@ -658,7 +674,7 @@ export class Forwards {
   }
 }
 
-/** The number that the request had at its first attempt; 0: it was never forwarded. */
+/** Returns the sequence number of the request's first attempt, or 0 if it was never forwarded. */
 function orderOf(item: ForwardItem): number {
   return item.tries.order ?? item.order
 }

@@ -1,9 +1,9 @@
 /**
- * Peer status [Machine]: what this node knows of each peer, from three sources: gossip (is the peer alive, what does it
- * announce?), links (up or refused?) and traffic (when did the peer last send anything?).
+ * Tracks the status of each peer from three sources: gossip (liveness and metadata), links (up or refused), and traffic
+ * (when the peer was last seen).
  *
- * Each node announces in its gossip meta where clients reach it and whether it is ready. A node that has just started stores
- * what it is sent, but neither becomes a primary nor votes before it has caught up.
+ * Each node's gossip metadata announces its client address and whether it is ready. A newly started node stores the
+ * writes it receives, but does not become a primary or vote until it has caught up.
  */
 import type { MemberRecord } from '../../gossip/index.ts'
 import { areMarks } from '../config/index.ts'
@@ -16,13 +16,13 @@ export interface NodeMeta {
   readonly isReady: boolean
   /** The node is the primary of slots that it does not serve. */
   readonly isStalled?: boolean
-  /** The node would found a mesh after a restart, so the members keep calling it. */
+  /** The node would bootstrap a new mesh after a restart, so the members keep dialing it. */
   readonly isSeedless?: boolean
   readonly host: string
   readonly name: string
-  /** Marks of the directives that must be the same on all nodes (config/mesh-wide.ts); undefined: not known. */
+  /** Fingerprints of the directives that must match on all nodes (config/mesh-wide.ts), if known. */
   readonly marks?: string | undefined
-  /** The addresses of its machine that the node listens on beside `host` (session/announced-address.ts). */
+  /** Which of its machine's addresses the node listens on in addition to `host` (session/announced-address.ts). */
   readonly listensOnAll?: number
   /** cluster-announce-hostname */
   readonly hostname?: string
@@ -31,7 +31,7 @@ export interface NodeMeta {
 const [READY, STALLED, SEEDLESS] = [1, 2, 4]
 const NO_NODE_META: NodeMeta = { clientPort: 0, httpPort: 0, isReady: false, host: '', name: '' }
 
-/** An array without field names: the meta must fit into one datagram with the rest of the record. */
+/** Encodes a positional array, because the metadata must fit in one datagram with the rest of the member record. */
 export function encodeNodeMeta(nodeMeta: NodeMeta): Buffer {
   const { clientPort, host, hostname = '', httpPort, isReady, listensOnAll = 0, marks, name } = nodeMeta
   const flags =
@@ -42,7 +42,7 @@ export function encodeNodeMeta(nodeMeta: NodeMeta): Buffer {
   return Buffer.from(JSON.stringify(fields), 'utf8')
 }
 
-/** Malformed bytes give an empty meta. */
+/** Returns empty metadata for malformed input. */
 export function decodeNodeMeta(meta: Uint8Array): NodeMeta {
   try {
     const fields: unknown = JSON.parse(Buffer.from(meta).toString('utf8'))
@@ -81,10 +81,16 @@ export interface PeerStatus {
   nodeMeta: NodeMeta
   isAlive: boolean
   isLinkUp: boolean
-  /** The peer has fallen silent, or its address replied that the peer is gone: true until a link to the peer is up again. */
+  /**
+   * The peer has stopped responding, or a connection attempt showed that it is gone. Cleared when a link comes up
+   * again.
+   */
   isLost: boolean
   heardMs: number
-  /** The record known when the peer itself reported that it is ready: valid until gossip brings a newer one. Null: no report. */
+  /**
+   * The record that was current when the peer directly reported being ready, or null. The report holds until gossip
+   * delivers a newer record.
+   */
   readyRecord: MemberRecord | null
 }
 
@@ -94,7 +100,7 @@ export class PeerStatuses {
   readonly #isSelfReady: () => boolean
   readonly #beatMs: (id: string) => number | undefined
 
-  /** `beatMs`: monotonic time of a peer's last heartbeat. */
+  /** `lastHeartbeatMs` returns the monotonic time of a peer's last heartbeat. */
   constructor(selfId: string, isSelfReady: () => boolean, beatMs: (id: string) => number | undefined) {
     this.#selfId = selfId
     this.#isSelfReady = isSelfReady
@@ -109,7 +115,6 @@ export class PeerStatuses {
     return this.#byId.values()
   }
 
-  /** Gossip reports this record, and whether the peer is alive. */
   onGossip(record: MemberRecord, isAlive: boolean): void {
     const known = this.#byId.get(record.id)
     const nodeMeta = decodeNodeMeta(record.meta)
@@ -124,7 +129,7 @@ export class PeerStatuses {
     known.isAlive = isAlive
   }
 
-  /** The peer reports that it is ready. False: this was known, or the peer is unknown. */
+  /** Records a peer's report that it is ready. Returns true if that makes it newly eligible to be a primary. */
   onReady(id: string): boolean {
     const known = this.#byId.get(id)
     if (known === undefined || this.mayBePrimary(id)) return false

@@ -1,9 +1,9 @@
 /**
- * Placement guard [Machine]: finds the requests that need one primary for keys of several slots: those that `spread` would refuse,
- * or run in steps. While it has seen such a request, `placement auto` keeps the mesh together (mesh/placement.ts).
+ * Detects requests that need a single primary for keys in several slots, meaning those that sharded mode would refuse
+ * or run in steps. Such requests make `placement auto` keep the mesh in single-primary mode (mesh/placement.ts).
  *
- * It sees the commands that run on this node, also on a node that is alone and has no router. MGET, MSET, DEL and their like do
- * not count: a cache that uses them can spread.
+ * The guard sees the commands that run on this node, even on a standalone node without a router. MGET, MSET, DEL and
+ * similar commands do not count, because a cache that uses them can be sharded.
  */
 import type { Args } from '../../resp/index.ts'
 import type { Call } from '../commands/call.ts'
@@ -14,7 +14,7 @@ import type { Session } from '../session/session.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import { namesOtherSlots, slotOfScan } from './forwarding/slot-rule.ts'
 
-/** The name of the request, then two keys, or a command that it has run. */
+/** The request's command name, followed by the offending keys or the nested command that it ran. */
 export type Example = readonly string[]
 
 const NO_SLOT = -1
@@ -24,14 +24,14 @@ export class PlacementGuard implements RequestGuard {
   readonly #call: Call
   readonly #keys: RequestKeys
   readonly #onFound: (example: Example) => void
-  /** Of the request that runs: its name, its first key, and the slot of that key. */
+  /** The current request's command name, its first key, and that key's slot. */
   #name = ''
   #slot = NO_SLOT
   readonly #key = Buffer.alloc(KEY_BYTES_MAX)
   #keyLength = 0
-  /** The latest script has declared no keys. A spread mesh lets it use none. */
+  /** The latest script declared no keys, so sharded mode would not let it access any. */
   #isScriptKeyless = false
-  /** The client's node has asked for the versions of these keys, and they belong to the next EXEC. */
+  /** Keys that the client watched through its coordinator. They count toward the next EXEC. */
   #watched: readonly Buffer[] = []
 
   constructor(call: Call, onFound: (example: Example) => void) {

@@ -1,14 +1,14 @@
 /**
- * Router [Machine]: decides where a request runs. Dispatch asks it before each request that touches keys, in a mesh:
+ * Decides where a request runs. In a mesh, dispatch consults the router before each request that accesses keys:
  *
- *   this node is the primary, slot recovered        -> here
- *   this node is the primary, slot recovering       -> parked until the slot is recovered
- *   another node is the primary                     -> forwarded (or -MOVED, for clients that want redirections)
- *   the same, a read, and this replica has a lease  -> here (lease-reads.ts)
- *   no primary, or the primary reaches no quorum    -> refused before anything is touched
+ *   this node is the primary, slot recovered     -> run locally
+ *   this node is the primary, slot recovering    -> park until the slot is recovered
+ *   another node is the primary                  -> forward (or -MOVED, if redirects are enabled)
+ *   a read on a replica that holds a lease       -> run locally (lease-reads.ts)
+ *   no primary, or the primary has no quorum     -> refuse without side effects
  *
- * Dispatch also reports each request that wrote, or whose reply depends on a quorum (read-index.ts). The router adds that
- * reply to the turn's barrier (turn-barriers.ts).
+ * Dispatch also reports each request that wrote, or whose reply depends on a quorum (read-index.ts). The router holds
+ * that reply behind a barrier (turn-barriers.ts).
  */
 
 import type { Args } from '../../resp/index.ts'
@@ -74,11 +74,14 @@ export interface RouterParts extends TurnBarriersParts, Pick<LeaseReadsParts, 'h
 
 export class Router implements RequestRouter {
   readonly settings: RouterSettings
-  /** True while this node starts, or an edge node dials: requests that need slot owners are parked. */
+  /** True while this node is starting or an edge node is connecting. Requests that need slot owners are parked. */
   isClosed = false
-  /** True for a moment after this process was paused. Such requests are parked too, and dropped if their client has hung up. */
+  /**
+   * Briefly true after this process was suspended. Requests are parked as for `isClosed`, and dropped if their client
+   * has disconnected.
+   */
   isThawing = false
-  /** While the router is closed, such requests get this error instead. */
+  /** If set, those requests get this error instead of being parked. */
   refusal: string | undefined
   readonly leaseReads: LeaseReads
   readonly #parts: RouterParts
@@ -103,7 +106,7 @@ export class Router implements RequestRouter {
     return batches.hasTouched || readIndex.hasNoted || leases.count > 0
   }
 
-  /** One node is the primary of all slots, and that does not depend on chance (slot-rule.ts). */
+  /** Whether all slots are guaranteed to have the same primary (slot-rule.ts). */
   get isTogether(): boolean {
     return isTogether(this.#parts.roles)
   }
@@ -168,7 +171,7 @@ export class Router implements RequestRouter {
     return roles.roles[slot] === SERVING && !roles.hasLapses && readLevel !== 'all' && writeLevel !== 'all'
   }
 
-  /** The same for any slots. */
+  /** Like `#isServed`, for all slots. */
   #servesAll(session: Session): boolean {
     const { roles } = this.#parts
     return roles.isTogether && this.#isServed(session, 0) && roles.recoveringSlot === -1
@@ -239,8 +242,9 @@ export class Router implements RequestRouter {
   }
 
   /**
-   * A transaction, a script or a blocked request may lose its slot after it was routed: replicas then refuse its effects.
-   * The keys that `findKeys` names depend on the client's words, which are never asserted.
+   * A transaction, script or blocked request may lose its slot after it was routed, in which case replicas refuse its
+   * effects. Commands with `findKeys` are also exempt, because their keys depend on client input, which must never
+   * trigger an assertion.
    */
   #assertExempt(slot: number): void {
     const { call, claims, roles, space } = this.#parts
@@ -266,7 +270,7 @@ export class Router implements RequestRouter {
     this.#parts.readIndex.forget()
   }
 
-  /** Without its links, an edge node would lose a message, or answer from an old copy of the scripts. */
+  /** Without its links, an edge node would also lose published messages or reply from a stale script cache. */
   #needsPeers(row: CommandRow): boolean {
     return needsOwners(row) || (this.#parts.isEdge && /^(?:publish$|script\||function\|)/.test(row.fullName))
   }
@@ -293,7 +297,10 @@ export class Router implements RequestRouter {
     return this.#parts.scatterGather.onAllNodes(session, row, args)
   }
 
-  /** For a request that does not travel behind the client's earlier ones, and would overtake them. True: it is parked or refused. */
+  /**
+   * Parks a request that would otherwise overtake the client's forwarded requests. Returns true if it was parked or
+   * refused.
+   */
   #waitsForEarlier(session: Session, args: Args): boolean {
     const { forwards, parking } = this.#parts
     const client = clientOf(clientFlagsOf(session))
@@ -309,13 +316,14 @@ export class Router implements RequestRouter {
   }
 
   /**
-   * Where one primary runs all writes, it publishes too: so a message follows the writes before it, on every link. A message needs
-   * no quorum, so it waits for a recovering primary only behind other requests, and without a primary it starts here.
+   * In single-primary mode, the primary also publishes, so that a message follows the preceding writes on every link.
+   * Publishing needs no quorum, so it waits for a recovering primary only behind other parked requests, and runs
+   * locally if there is no primary.
    */
   #admitMessage(session: Session, row: CommandRow, args: Args): boolean {
     const { node, parking, roles } = this.#parts
     const role = roles.roles[0]
-    // A subscriber may read at the holder of a lease what this client has written before.
+    // A subscriber may read from a lease holder and expect to see this client's earlier writes.
     if (!roles.isTogether) return !this.#parts.held.isOn || !this.#waitsForEarlier(session, args)
     if (role === SERVING || role === NOBODY) return true
     if (role === ELSEWHERE) {
@@ -327,7 +335,7 @@ export class Router implements RequestRouter {
     return !mayOvertake || this.#park(session, args, 0)
   }
 
-  /** Several keys: their primary is this node, or one other node, or they have several primaries. */
+  /** Routes a multi-key request. Its keys may belong to this node, to one other node, or to several primaries. */
   #admitKeys(session: Session, row: CommandRow, args: Args): boolean {
     if (row.name === 'watch') return this.#parts.scatterGather.transactions.routeWatch(session, row, args)
     if (row.actsAsClient) return !this.#waitsForEarlier(session, args)
@@ -359,14 +367,17 @@ export class Router implements RequestRouter {
       const slot = keys.slots[i]!
       if (i > 0 && slot === keys.slots[i - 1]) continue
       if (!this.#admitSlot(session, row, args, slot, isRelated)) return false
-      // A lease has admitted all keys.
+      // The lease check has already covered all keys.
       if (roles.roles[slot] === ELSEWHERE && !mayReadHere) break
     }
-    // The keys that values name may lie in any slot.
+    // SORT BY and GET can reference keys in any slot.
     return !namesOthers || roles.recoveringSlot === -1 || this.#park(session, args, roles.recoveringSlot)
   }
 
-  /** Where all slots have one primary, a script runs there even without keys, and may use any slot. Its keys have been read. */
+  /**
+   * In single-primary mode, a script runs on the primary even without keys, and may use any slot. `#keys` must already
+   * be loaded.
+   */
   #admitScript(session: Session, row: CommandRow, args: Args): boolean {
     const { count, slots } = this.#keys
     const slot = count === 0 ? 0 : slots[0]!
@@ -388,14 +399,15 @@ export class Router implements RequestRouter {
     return true
   }
 
-  /** `isRelated`: a replica needs a consistent copy to answer. */
+  /** If `isRelated`, a replica may serve the read only from a consistent copy. */
   #admitSlot(session: Session, row: CommandRow, args: Args, slot: number, isRelated = false): boolean {
     const { roles } = this.#parts
     const role = roles.roles[slot]!
     if ((row.flags & PUBSUB) !== 0) return this.#admitChannels(session, row, args)
     if (role === SERVING) return this.#admitServed(session, row, args, slot)
     if (acceptsStaleReads(session) && (row.flags & READONLY) !== 0 && !session.isProxied) {
-      // Effects wake no client, so a read that may wait goes to the primary. So does one that the client caches.
+      // Replicated effects do not wake blocked clients, so blocking reads go to the primary. So do reads that the
+      // client caches.
       const { call, copies, space } = this.#parts
       const isHere =
         roles.owns(slot) &&
@@ -419,7 +431,7 @@ export class Router implements RequestRouter {
     return refusal === undefined || this.#refuse(session, refusal)
   }
 
-  /** May the client be sent to another node? If so, the keys of the request have been read. */
+  /** Whether the client may be redirected to another node. If so, `#keys` has been loaded. */
   #redirects(session: Session, row: CommandRow, args: Args): boolean {
     if (!this.settings.redirects || session.isHttp) return false
     this.#keys.read(row, args)
@@ -447,7 +459,7 @@ export class Router implements RequestRouter {
     return this.#refuse(session, this.#parts.roles.isInFlux && session.isProxied ? NOT_PRIMARY : refusal)
   }
 
-  /** There is room for forwards again: resume the requests that were parked for it. */
+  /** Resumes the requests that were parked for lack of forwarding capacity. */
   onRoom(): void {
     const { forwards, parking } = this.#parts
     parking.releaseRoom(() => forwards.hasRoom(forwards.flow.limits.longBytes))
@@ -471,10 +483,10 @@ export class Router implements RequestRouter {
         return false
     }
     if (row.script !== undefined) this.#scripts.prepare(row, args)
-    // A message arrives at most once.
+    // Treat a publish as a write, so that retries cannot deliver it twice.
     const item = describe(forwards.items.take(), session, slot, isMessage(row) || row.mayWrite(args))
     item.isOneKey = row.keys.first !== 0 && row.keys.first === row.keys.last && row.findKeys === undefined
-    // In a spread mesh the keys of any other request have been read by now.
+    // In sharded mode, `#keys` is already loaded for any multi-key request.
     item.isOneSlot = !item.isOneKey && !roles.isTogether && isOneSlot(this.#keys.slots, slot)
     item.isPlain = isPlain(row) && !isMessage(row)
     if (session.replyMode === 'on') {
@@ -495,7 +507,10 @@ export class Router implements RequestRouter {
     return this.#parts.parking.park(session, args, slot) ? false : this.#refuseAll(session, TOO_MANY_WAITING)
   }
 
-  /** The request may be EXEC. Left open, its queue would run with the client's next transaction. */
+  /**
+   * Also discards the transaction, since the request may be EXEC. Otherwise its queue would run with the client's next
+   * transaction.
+   */
   #refuseAll(session: Session, error: string): false {
     if (session.transaction !== null) this.#parts.call.node.watches.unwatch(session)
     session.transaction = null
@@ -507,7 +522,7 @@ export class Router implements RequestRouter {
   }
 }
 
-/** Commands without keys that change what earlier requests would find, or that report on them. */
+/** Whether a keyless command must wait for earlier requests, because it would affect their results or reports on them. */
 function seesEarlierRequests({ flags, fullName, group, name }: CommandRow): boolean {
   if ((flags & ALLOW_BUSY) !== 0) return false
   return (

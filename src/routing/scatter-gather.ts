@@ -1,15 +1,15 @@
 /**
- * Scatter-gather [Machine]: entry point for requests whose keys have several primaries, that concern all nodes, or that are
- * made of several requests. It picks the strategy by command:
+ * Entry point for requests whose keys span several primaries, that involve all nodes, or that consist of several
+ * requests. The strategy depends on the command:
  *
- *   keys of several nodes      split-by-node         MGET MSET DEL UNLINK EXISTS TOUCH
+ *   keys on several nodes      split-by-node         MGET MSET DEL UNLINK EXISTS TOUCH
  *                              gather-and-run        SINTER ZUNION LCS ... (reads)
- *                              multi-step-commands   SINTERSTORE COPY RENAME LMOVE LMPOP ... (writes in steps)
+ *                              multi-step-commands   SINTERSTORE COPY RENAME LMOVE LMPOP ... (multi-step writes)
  *   reads over all keys        all-nodes             DBSIZE KEYS RANDOMKEY SCAN
  *   whole databases            flush-and-swap        FLUSHDB FLUSHALL SWAPDB
  *   transactions               transactions          WATCH MULTI EXEC
  *
- * The router refuses all other commands over several slots before they come here (slot-rule.ts).
+ * The router refuses all other cross-slot commands before they get here (slot-rule.ts).
  */
 import type { Args } from '../../resp/index.ts'
 import { WRITE } from '../commands/command.ts'
@@ -86,7 +86,10 @@ export class ScatterGather {
     return false
   }
 
-  /** A forwarded request was not run. True: its keys have several primaries by now, so it cannot be forwarded again. */
+  /**
+   * Called before a forwarded request is retried. If its keys now span several primaries, takes it over and returns
+   * true.
+   */
   divide(item: ForwardItem, request: Buffer): boolean {
     const { call, roles } = this.#parts
     const args = wordsOf(request)

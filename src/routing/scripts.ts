@@ -1,6 +1,6 @@
 /**
- * Scripts [Machine]: what routing adds for scripts. The coordinator makes sure that the primary has the script. The primary
- * checks the keys of each command of the script, because a script may use keys that it has not declared.
+ * Routing support for scripts. The coordinator ensures that the primary has the script. The primary checks the keys of
+ * each command that the script runs, because a script may use undeclared keys.
  */
 import type { Args } from '../../resp/index.ts'
 import { PUBSUB, WRITE } from '../commands/command.ts'
@@ -28,8 +28,9 @@ export class ScriptRouting {
   }
 
   /**
-   * Call before a request may leave for another node. Clients send EVAL once and EVALSHA from then on, for keys of any primary.
-   * So the coordinator keeps the text, and loads it on all nodes at the first EVALSHA. The text travels ahead of the request.
+   * Call before a request may be forwarded. Clients send EVAL once and then use EVALSHA for keys on any primary. The
+   * coordinator therefore caches the source and loads it on all nodes on the first EVALSHA, sending it ahead of the
+   * request.
    */
   prepare(row: CommandRow, args: Args): void {
     const { node, nowMs } = this.#parts.call
@@ -43,7 +44,7 @@ export class ScriptRouting {
     peers?.share(cache.catalog, [cache.catalog.put(script.sha, script.source, nowMs)], null)
   }
 
-  /** Why this command of a script cannot run here and now, or undefined. */
+  /** Returns an error if a command called from a script cannot run on this node now. */
   refusalOf(session: Session, row: CommandRow, args: Args, script: ScriptScope): string | undefined {
     const { call, roles } = this.#parts
     if ((row.flags & PUBSUB) !== 0) return undefined
@@ -53,7 +54,7 @@ export class ScriptRouting {
     }
     const hasAllKeys = isTogether(roles) && roles.roles[0] === SERVING
     if (row.spread === 'all-nodes') {
-      // Libraries look for the keys of their own group with KEYS and SCAN. All of those lie at this primary.
+      // Libraries use KEYS and SCAN to find the keys of their own key group, all of which are on this primary.
       const isInSlot = roles.roles[script.slot] === SERVING && slotOfScan(call, row, args) === script.slot
       return hasAllKeys || isInSlot ? undefined : overAllNodes(row)
     }
@@ -67,7 +68,10 @@ export class ScriptRouting {
     return pattern === 0 ? undefined : otherSlot(args.copy(pattern), script)
   }
 
-  /** Another slot is refused even if this node is its primary today: the script would stop working when a node joins. */
+  /**
+   * Another slot is refused even if this node is currently its primary, because the script would break when a node
+   * joins.
+   */
   #refusesSlot(
     session: Session,
     row: CommandRow,
@@ -87,7 +91,7 @@ export class ScriptRouting {
   }
 }
 
-/** The first words are those of Redis. */
+/** Starts with the same text as the Redis error. */
 function otherSlot(key: Buffer, { slot }: ScriptScope): string {
   const cure = slot === -1 ? `declare it in KEYS, or ${ONE_PRIMARY_CURE}` : ONE_SLOT_CURE
   const which = slot === -1 ? 'is not declared' : 'is not in the slot of the declared keys'

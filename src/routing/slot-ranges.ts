@@ -1,7 +1,7 @@
 /**
- * Slot ranges [Machine]: the slot map that clients are shown: ranges of slots with the same nodes in the same order, the
- * primary first. Every client asks for the map when it connects, some at every redirection. So it is computed once and kept
- * until owners, primaries or the nodes themselves change.
+ * Builds the slot map shown to clients: ranges of slots with the same nodes in the same order, primary first. Every
+ * client requests the map on connect, and some on every redirect, so it is cached until the owners, primaries or
+ * members change.
  */
 import { NO_MEMBER } from '../replication/ownership/owners-table.ts'
 import type { SlotRoles } from '../replication/ownership/slot-roles.ts'
@@ -20,7 +20,7 @@ export class SlotRanges {
     this.#roles = roles
   }
 
-  /** `ids`: all nodes; a range names its nodes by their index in `ids`. */
+  /** `ids` lists all nodes. Ranges refer to nodes by their index in it. */
   of(ids: readonly string[]): readonly SlotRange[] {
     const { updates } = this.#roles.counters
     if (updates !== this.#updates || !isSame(ids, this.#ids)) {

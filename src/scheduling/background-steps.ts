@@ -1,18 +1,21 @@
 /**
- * Background steps [Machine]: runs the periodic work of a node on one timer, each step with its own interval. Waking an idle
- * process costs more than most of these steps, so steps that are due at about the same time share a wake-up.
+ * Runs a node's periodic tasks on a single timer, each at its own interval. Waking an idle process costs more than most
+ * of these steps, so steps that are due at about the same time share a wake-up.
  */
 import { nextRoundMs } from '../../gossip/index.ts'
 
 export interface BackgroundStep {
-  /** Read after each run: short while there is much to do. */
+  /** Read after each run, so a step can shorten its interval while it has a backlog. */
   intervalMs(): number
   run(): void
 }
 
 /** A step that is due within this time runs now. */
 const NEAR_MS = 2
-/** Steps with shorter intervals have much to do. They are not aligned, so that other work gets its time between them. */
+/**
+ * Steps with shorter intervals are working off a backlog. They are not aligned, so that other work can run between
+ * them.
+ */
 const SHARED_MS_MIN = 50
 
 export class BackgroundSteps {
@@ -31,7 +34,7 @@ export class BackgroundSteps {
     return Math.max(0, Math.min(...this.#dueMs) - this.#monotonicMs())
   }
 
-  /** Call when intervals have become shorter: computes anew when each step is due. */
+  /** Recomputes when each step is due. Call after intervals have become shorter. */
   hasten(): void {
     for (const [i, step] of this.#steps.entries()) {
       this.#dueMs[i] = Math.min(this.#dueMs[i]!, dueMs(this.#monotonicMs(), step.intervalMs()))
@@ -48,7 +51,7 @@ export class BackgroundSteps {
   }
 }
 
-/** When work with this interval is due next: at a multiple of the interval, so that equal intervals share a wake-up. */
+/** Returns the next due time, aligned to a multiple of the interval so that equal intervals share a wake-up. */
 export function dueMs(nowMs: number, intervalMs: number): number {
   if (intervalMs < SHARED_MS_MIN) return nowMs + intervalMs
   return nextRoundMs(nowMs, intervalMs)

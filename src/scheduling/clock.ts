@@ -1,17 +1,17 @@
 /**
- * Clock [Data]: time and timers. All parts of a node are given this one clock when they are made and read no other, so that
- * simulations can run nodes in a time of their own. Its functions may be called without their object.
+ * The interface for time and timers. Every component of a node uses this injected clock and no other, so that
+ * simulations can run nodes in virtual time. Its functions may be called unbound.
  */
 export interface Clock {
-  /** Never goes back; its zero has no meaning. For durations and deadlines. */
+  /** Monotonic time with an arbitrary origin, for durations and deadlines. */
   monotonicMs(): number
   /** Wall-clock time, which may jump: for expiries, versions and displays. */
   wallMs(): number
-  /** Calls `run` once, after this call has returned. Timers cannot be cancelled: the caller ignores those it no longer needs. */
+  /** Calls `run` once, never synchronously. Timers cannot be canceled, so callers ignore those they no longer need. */
   after(delayMs: number, run: () => void): void
 }
 
 export interface MeshClock extends Clock {
-  /** The time for the deadlines of clients. It pauses while a peer is busy (pausable-clock.ts). */
+  /** The clock for client deadlines. It pauses while a peer is busy (pausable-clock.ts). */
   pausableMs(): number
 }

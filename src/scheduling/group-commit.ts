@@ -1,18 +1,19 @@
 /**
- * Group commit [Machine]: decides when the writes so far leave together.
+ * Group commit: decides when to send the accumulated writes as one batch.
  *
- * A commit costs frames at all owners, and syncs if they have disks, however few writes it has. Clients that get their replies
- * together send their next requests one after the other, so the first round of the event loop finds only some of them. Therefore the
- * commit waits while each round brings more writes, up to a limit. It never sleeps: a lone write loses one empty round.
+ * However few writes it has, a commit costs a frame for every owner, plus an fsync if they use disks. Clients that got
+ * their replies together send their next requests at slightly different times, so the first event loop iteration sees
+ * only some of them. The commit is therefore delayed as long as each iteration adds writes, up to a limit. It never
+ * sleeps: an isolated write is delayed by one empty iteration.
  *
- * For all other parts of a node, the rounds of a group are one long round.
+ * To all other components, the iterations of one group look like a single long iteration.
  */
 
 export interface GroupCommitPorts {
-  /** Rises with each write. 0: no write waits for a commit. */
+  /** Increases with each write. 0 if no write is waiting for a commit. */
   writeCount(): number
   commit(): void
-  /** Calls `run` at the end of this round of the event loop, or of the next one if this one is ending. */
+  /** Calls `run` at the end of this event loop iteration, or of the next one if this one is already ending. */
   soon(run: () => void): void
   monotonicMs(): number
 }
@@ -22,7 +23,7 @@ export const GATHER_MS = 0.5
 export class GroupCommit {
   readonly #ports: GroupCommitPorts
   #isDue = false
-  /** At the end of the last round; 0: this is the first round of the group. */
+  /** The write count at the end of the previous iteration, or 0 in the group's first iteration. */
   #writeCount = 0
   #sinceMs = 0
 
@@ -30,7 +31,7 @@ export class GroupCommit {
     this.#ports = ports
   }
 
-  /** There is something to commit. */
+  /** Schedules a commit. */
   readonly wake = (): void => {
     if (this.#isDue) return
     this.#isDue = true

@@ -1,16 +1,16 @@
 /**
- * Pause [Machine]: holds back the inputs of a node while a long script runs in a thread, and runs them in order afterwards.
+ * Queues a node's inputs while a long-running script executes on a worker thread, and runs them in order afterward.
  *
- * Half of the script's writes may be in the store, so no other code may read or change data. For replication a pause is the same
- * as a blocked event loop: frames, timers and membership changes arrive late, and the effects of the script leave in one round.
- * Inputs that touch no data go on.
+ * The store may contain the script's partial writes, so no other code may read or modify data. To replication, a pause
+ * looks like a blocked event loop: frames, timers and membership changes are delayed, and the script's effects are sent
+ * in one iteration. Inputs that do not access data keep running.
  */
 import type { Clock } from './clock.ts'
 
 /** `data`: may touch the store. `request`: from a client, direct or forwarded. `control`: gossip, SCRIPT KILL, script sources. */
 export type InputKind = 'data' | 'request' | 'control'
 
-/** The inputs that run at once in each stage. */
+/** Which inputs run immediately in each stage. */
 const STAGES = {
   off: { data: true, request: true, control: true },
   waiting: { data: false, request: false, control: true },
@@ -26,7 +26,7 @@ interface HeldInput {
   readonly run: () => void
 }
 
-/** Memory of a held input besides its own bytes. */
+/** Memory overhead per queued input. */
 const INPUT_BYTES = 256
 
 export class Pause {
@@ -53,7 +53,7 @@ export class Pause {
     return this.isOn && !STAGES[this.stage][kind]
   }
 
-  /** Runs the input now, or as soon as the stage allows it. `bytes`: the memory that `run` keeps alive. */
+  /** Runs the input now, or as soon as the stage allows. `bytes` is the memory that `run` retains. */
   run(kind: InputKind, run: () => void, bytes = 0): void {
     if (!this.holds(kind)) return run()
     if (this.isFull) this.overflowCount++
@@ -61,12 +61,12 @@ export class Pause {
     this.bytes += bytes + INPUT_BYTES
   }
 
-  /** Timers that wait for the pause. The parts of a mesh get these, so none of them has to know of scripts. */
+  /** Returns a timer function that respects the pause. Mesh components use it, so they need not be aware of scripts. */
   timers(kind: InputKind, after: Clock['after']): Clock['after'] {
     return (delayMs, run) => after(delayMs, () => this.run(kind, run))
   }
 
-  /** Runs the held inputs that the present stage allows. One of them may begin the next pause. */
+  /** Runs the queued inputs that the current stage allows. One of them may start another pause. */
   release(): void {
     if (!this.isOn) this.onEnd()
     for (const input of this.#held) {

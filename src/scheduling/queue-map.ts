@@ -1,8 +1,9 @@
 /**
- * Queue map [Machine]: a Map from which the oldest keys are evicted.
+ * A Map with efficient FIFO eviction.
  *
- * A new iterator must skip all entries that were deleted at the front, so one iterator serves many evictions. But an iterator that
- * stands still keeps every table alive that V8 has made for the Map since its last step. So it is dropped when evictions pause.
+ * A new iterator must skip all deleted entries at the front, so one iterator is reused across evictions. However, an
+ * idle iterator retains every backing table that V8 has allocated for the Map since it last advanced, so it is dropped
+ * when evictions stop.
  */
 export class QueueMap<Key, Value> extends Map<Key, Value> {
   #iterator: Iterator<Key> | undefined

@@ -1,13 +1,16 @@
 /**
- * Reused lists [Rule]: shortens lists that are used again, so that a command or a frame allocates none.
+ * Helpers that shrink reused arrays in place, to avoid allocating per command or frame.
  */
 
-/** Keeps the capacity of the list: setting its length to 0 costs a call of the runtime, and growing again another. */
+/**
+ * Empties the array but keeps its capacity. Setting its length to 0 would cost one V8 runtime call, and regrowing it
+ * another.
+ */
 export function empty(list: unknown[]): void {
   while (list.length > 0) list.pop()
 }
 
-/** `splice` would make a list of what it removes. */
+/** Avoids `splice`, which allocates an array for the removed elements. */
 export function dropFirst(list: unknown[], count: number): void {
   if (count === 0) return
   for (let at = count; at < list.length; at++) list[at - count] = list[at]

@@ -1,7 +1,7 @@
 /**
- * Timers [Adapter]: timers of Node.js, where timers due in the same millisecond are one. Periodic work is due at multiples of
- * its interval (gossip/rounds.ts). Without sharing, timers set with different delays would wake the process a millisecond
- * apart, once for each. No timer keeps the process alive.
+ * Wraps Node.js timers, coalescing those due in the same millisecond. Periodic work is due at multiples of its interval
+ * (gossip/rounds.ts). Without coalescing, timers set with different delays would each wake the process, a millisecond
+ * apart. No timer keeps the process alive.
  */
 import { monotonicMs } from '../../gossip/index.ts'
 import { type Guard, unguarded } from '../assertion.ts'
@@ -44,11 +44,14 @@ function onMoment(dueMs: number): void {
   for (const { run } of timers) run()
 }
 
-/** The timers of one node. They end together, because a waiting timer would keep a closed node and its data in memory. */
+/**
+ * The timers of one node. They are canceled together, because a pending timer would keep a closed node and its data in
+ * memory.
+ */
 export class TimerGroup {
   readonly #waiting = new Set<Timer>()
   #isClosed = false
-  /** For all other callbacks of this node. */
+  /** The error guard, exposed for wrapping the node's other callbacks. */
   readonly guard: Guard
   readonly #run: (run: () => void) => void
 
@@ -57,7 +60,7 @@ export class TimerGroup {
     this.#run = guard((run: () => void) => run())
   }
 
-  /** Runs at the end of this round of the event loop. */
+  /** Calls `run` at the end of this event loop iteration. */
   readonly soon = (run: () => void): void => void setImmediate(this.#run, run)
 
   readonly after = (delayMs: number, run: () => void): Timer => {

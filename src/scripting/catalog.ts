@@ -1,8 +1,7 @@
 /**
- * Catalog [Machine]: source texts by name, of which every node of a mesh has a copy. A node has four: loaded scripts, function
- * libraries, users, and the directives of the mesh. It is a last-writer-wins map:
- * the highest version of a name wins, and a flush removes everything up to its version.
- * So copies agree once they have seen the same changes, in any order.
+ * A last-writer-wins map from names to source text, replicated to every node. A node has four catalogs: loaded scripts,
+ * function libraries, users, and mesh-wide directives. The highest version of a name wins, and a flush removes
+ * everything up to its version, so replicas converge once they have seen the same changes in any order.
  */
 import { createHash } from 'node:crypto'
 import type { RegisteredFunction } from '../lua/redis/host.ts'
@@ -11,15 +10,15 @@ import { Hlc } from '../store/hybrid-logical-clock.ts'
 export interface CatalogEntry {
   readonly name: string
   readonly version: number
-  /** Null: a tombstone. */
+  /** Null for a tombstone. */
   readonly source: string | null
   readonly contents?: LibraryContents | undefined
 }
 
-/** What the code of a function library has left behind when it was first run. */
+/** The result of first running a function library's code. */
 export interface LibraryContents {
   readonly functions: readonly Omit<RegisteredFunction, 'program'>[]
-  /** The memory of its compiled code and its values. */
+  /** Memory retained by its compiled code and values. */
   readonly keptBytes: number
 }
 
@@ -42,16 +41,16 @@ export class Catalog {
   bytesMax = Number.POSITIVE_INFINITY
   tombstonesMax = TOMBSTONES_MAX
   bytes = 0
-  /** Sources that were refused for lack of room. */
+  /** Number of sources refused because of the memory limit. */
   refusedCount = 0
   flushVersion = 0
   changeCount = 0
   clearCount = 0
-  /** For the disk. */
+  /** Change hook for persistence. */
   onChanged: () => void = () => {}
-  /** The mesh time, which takes the place of the wall time in versions; undefined while it is not known. */
+  /** Returns the mesh time, which replaces wall-clock time in versions, or undefined while it is unknown. */
   meshTimeMs: () => number | undefined = () => undefined
-  /** Equal digests: equal entries. */
+  /** Order-independent hash of all entries, used to compare replicas. */
   digest = 0
   readonly #entries = new Map<string, StoredEntry>()
   /** Oldest first. */
@@ -67,14 +66,14 @@ export class Catalog {
     return [...this.#entries.values()].filter(({ change }) => change > changeCount)
   }
 
-  /** False: these bytes more would exceed the limit. */
+  /** Returns false if adding `bytes` would exceed the limit. */
   tryReserve(bytes: number, bytesMax = this.bytesMax): boolean {
     if (bytes <= 0 || this.bytes + bytes <= bytesMax) return true
     this.refusedCount++
     return false
   }
 
-  /** A change by a client of this node. Returns the entry for the other nodes. */
+  /** Applies a change from a local client. Returns the entry to replicate. */
   put(name: string, source: string | null, nowMs: number, contents?: LibraryContents): CatalogEntry {
     const entry = { name, source, contents, version: this.#nextVersion(nowMs) }
     this.#store(entry)
@@ -85,14 +84,17 @@ export class Catalog {
     this.mergeFlush(this.#nextVersion(nowMs))
   }
 
-  /** Removes all entries without a trace, as a restart does. */
+  /** Removes all entries and resets the flush version, as a restart would. */
   clear(nowMs: number): void {
     this.flush(nowMs)
     this.flushVersion = 0
     this.clearCount++
   }
 
-  /** A change from another node. False: there is no room. Nodes that load at the same time may pass the limit together. */
+  /**
+   * Applies a change from another node. Returns false if it does not fit. The limit is doubled here, because concurrent
+   * loads on several nodes can exceed it together.
+   */
   merge(entry: CatalogEntry): boolean {
     const known = this.#entries.get(entry.name)
     if (!this.isNews(entry)) return true
@@ -102,7 +104,7 @@ export class Catalog {
     return true
   }
 
-  /** Would this entry of another node change the catalog? */
+  /** Whether merging this entry would change the catalog. */
   isNews(entry: CatalogEntry): boolean {
     const known = this.#entries.get(entry.name)
     return entry.version > this.flushVersion && (known === undefined || wins(entry, known))
@@ -164,7 +166,7 @@ export function bytesOf(entry: Omit<CatalogEntry, 'version'> | undefined): numbe
   return entry.source === null ? entry.name.length : memoryOf(entry.source) + (entry.contents?.keptBytes ?? 0)
 }
 
-/** Two nodes can give out the same version. Then the text decides, so that all nodes choose the same entry. */
+/** Two nodes can issue the same version. The source text breaks the tie, so that all nodes choose the same entry. */
 function wins(entry: CatalogEntry, other: CatalogEntry): boolean {
   if (entry.version !== other.version) return entry.version > other.version
   return (entry.source ?? '') > (other.source ?? '')

@@ -1,8 +1,8 @@
 /**
- * Function dump [Rule]: the payload of FUNCTION DUMP and FUNCTION RESTORE, in the RDB format. So libraries can move between Redis
- * and a mesh.
+ * Encodes and decodes the FUNCTION DUMP and FUNCTION RESTORE payload. It uses the RDB format, so libraries can be moved
+ * between Redis and a mesh.
  *
- *   { u8 245 | RDB string }* | u16 RDB version | u64 CRC-64 of all before
+ *   { u8 245 | RDB string }* | u16 RDB version | u64 CRC-64 of the preceding bytes
  */
 import {
   attempt,
@@ -17,7 +17,7 @@ import { OPCODE } from '../rdb/rdb-types.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { CATALOG_FULL, memoryOf } from './catalog.ts'
 
-/** That of Redis 7.0, which has introduced functions. */
+/** The RDB version of Redis 7.0, which introduced functions. */
 const RDB_VERSION = 10
 export const WRONG_FOOTER = 'ERR DUMP payload version or checksum are wrong'
 const UNREADABLE = 'ERR Failed loading library payload'

@@ -1,10 +1,10 @@
 /**
- * Function libraries [Machine]: the libraries of FUNCTION LOAD and their functions. A string result is an error reply.
+ * Manages the libraries installed by FUNCTION LOAD. Methods return error replies as strings.
  *
- * The catalog has the text of each library, its functions, and the memory that it keeps once its code has run. So a library of
- * another node is loaded only when one of its own functions is called. All libraries together may keep half of `lua-memory-limit`,
- * and a running script gets what they leave. Values that functions add later can only be seen in the size of the heap: when that
- * has grown too much, all libraries are unloaded.
+ * The catalog stores each library's source, its functions, and the memory it retains after its code has run. A library
+ * replicated from another node can therefore be loaded lazily, when one of its functions is called. All libraries
+ * together may retain half of `lua-memory-limit`, and a running script gets whatever they do not use. Values that
+ * functions add later show up only in the heap size. If the heap grows too much, all libraries are unloaded.
  */
 import type { Log } from '../log/log.ts'
 import type { Collection, RegisteredFunction, ScriptLimits } from '../lua/redis/host.ts'
@@ -20,11 +20,11 @@ export interface Library {
 }
 
 interface LoadedLibrary extends Library {
-  /** By name in lower case. */
+  /** Keyed by lowercase function name. */
   readonly scripts: ReadonlyMap<string, Script>
 }
 
-/** What happens to the present libraries: all stay, those with the same names are replaced, or all are removed. */
+/** What happens to existing libraries: all are kept, those with the same names are replaced, or all are removed. */
 export type InstallPolicy = 'APPEND' | 'REPLACE' | 'FLUSH'
 
 interface LibraryPorts {
@@ -36,15 +36,15 @@ interface LibraryPorts {
 const LOAD_MS = 500
 /** A library that another node has accepted must not fail here only because this machine is slower. */
 const ACCEPTED_LOAD_MS = 10_000
-/** Compiling cannot be interrupted, so the library that has begun by then is finished. */
+/** Checked only between libraries, because compilation cannot be interrupted. */
 const RESTORE_MS = 2000
 const RESTORE_TIMEOUT =
   'ERR FUNCTION RESTORE timeout: the libraries take too long to load, and none was restored. Send them one by one with FUNCTION LOAD.'
 const KEEPS_TOO_MUCH =
   "OOM command not allowed when function libraries would keep more than half of 'lua-memory-limit'. Keep large values in keys, or raise the limit."
-/** A run without a tick of the engine allocates little. */
+/** A run too short to reach an engine tick allocates little, so the heap is checked less often. */
 const SMALL_RUNS_PER_CHECK = 16
-/** The heap may have this much garbage before a collection has to tell. */
+/** Allowance for garbage before a collection is forced to measure the live heap. */
 const GARBAGE_BYTES = 32 * 2 ** 20
 
 export class FunctionLibraries {
@@ -54,12 +54,15 @@ export class FunctionLibraries {
   readonly #log: Log
   readonly #libraries = new Map<string, Library>()
   readonly #loaded = new Map<string, LoadedLibrary>()
-  /** Libraries that could not be loaded under the present memory limit. */
+  /** Libraries that failed to load, with the memory limit in effect at the time. */
   readonly #failures = new Map<string, { readonly error: string; readonly memoryBytesMax: number }>()
-  /** By name of the function in lower case. Two nodes can accept the same one at the same time: the first library by name wins. */
+  /**
+   * Maps lowercase function names to libraries. Two nodes can concurrently accept the same function name; the library
+   * that sorts first wins.
+   */
   readonly #libraryNames = new Map<string, string[]>()
   #smallRunCount = 0
-  /** The smallest heap seen, without what the loaded libraries are known to keep. */
+  /** The smallest heap size observed, excluding the memory known to be retained by loaded libraries. */
   #baseBytes = Number.POSITIVE_INFINITY
 
   constructor(ports: LibraryPorts, limits: ScriptLimits, log: Log) {
@@ -89,7 +92,7 @@ export class FunctionLibraries {
     return [...this.#libraries.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  /** Must not be called while a script runs in this thread: runs of the engine do not nest. */
+  /** Must not be called while a script is running on this thread, because the engine is not reentrant. */
   findFunction(name: string): Script | string | undefined {
     const key = name.toLowerCase()
     const libraryName = this.#libraryNames.get(key)?.[0]
@@ -121,7 +124,7 @@ export class FunctionLibraries {
     })
   }
 
-  /** A function has run in this thread, and may have added values to its library. */
+  /** Checks heap growth after a function has run on this thread, since it may have added values to its library. */
   onRun(isSmall: boolean): void {
     if (isSmall && ++this.#smallRunCount % SMALL_RUNS_PER_CHECK !== 0) return
     const growthBytesMax = this.#limits.memoryBytesMax / 4
@@ -172,7 +175,10 @@ export class FunctionLibraries {
     return library
   }
 
-  /** Runs the code of a library, which registers its functions. `accepted`: what the node has found that got it from a client. */
+  /**
+   * Runs a library's code, which registers its functions. For a replicated library, `accepted` is the result from the
+   * originating node.
+   */
   #load(source: string, accepted?: LibraryContents): LoadedLibrary | string {
     const shebang = readLibraryShebang(source)
     if (typeof shebang === 'string') return shebang
@@ -198,7 +204,10 @@ export class FunctionLibraries {
     return { name, source, scripts, contents: accepted ?? contentsOf(functions, keptBytes) }
   }
 
-  /** Nodes that accept libraries at the same time, or have a higher limit, may pass the limit of this one. */
+  /**
+   * Unloads the other libraries if this one does not fit. That can happen if other nodes accept libraries concurrently
+   * or have a higher limit.
+   */
   #keep(library: LoadedLibrary): LoadedLibrary {
     if (this.#limits.keptBytes + keptBytesOf(library) > this.#keptBytesMax) this.#unloadAll()
     this.#loaded.set(library.name, library)

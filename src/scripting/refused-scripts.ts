@@ -1,6 +1,6 @@
 /**
- * Refused scripts [Machine]: the scripts and functions that have written and did not end. Every node refuses them for a while, so
- * that a client that tries again does not stall one primary after the other.
+ * A temporary blocklist of scripts and functions that wrote and then failed to terminate. Every node refuses them, so
+ * that a retrying client cannot stall one primary after another.
  */
 import type { Script } from './script.ts'
 import { shaOf } from './script-cache.ts'
@@ -10,7 +10,7 @@ export const REFUSED_COUNT_MAX = 256
 
 const functionIds = new WeakMap<Script, string>()
 
-/** The id of a function changes with the text of its library, so a corrected library runs at once. */
+/** A function's id depends on its library's source, so a corrected library can run immediately. */
 export function idOf(script: Script): string {
   if (script.kind === 'SCRIPT') return script.name
   if (!functionIds.has(script)) functionIds.set(script, shaOf(`${script.name} ${script.body}`))
@@ -19,7 +19,7 @@ export function idOf(script: Script): string {
 
 export class RefusedScripts {
   droppedCount = 0
-  /** By id, the oldest first. */
+  /** Expiry time by script id, oldest first. */
   readonly #untilMs = new Map<string, number>()
   readonly #monotonicMs: () => number
 

@@ -1,9 +1,10 @@
 /**
- * Script cache [Machine]: the scripts of EVAL and SCRIPT LOAD, by SHA-1 and by text.
+ * Caches the scripts from EVAL and SCRIPT LOAD, indexed by SHA-1 and by source.
  *
- * Loaded scripts are in the catalog: they stay until SCRIPT FLUSH, and every node has them. Scripts that came by EVAL alone are
- * evictable, as in Redis 7.4: applications that paste values into their scripts make new ones without end. A script from another
- * node is compiled at its first use. A string result is an error reply.
+ * Loaded scripts are stored in the catalog, so they are replicated to every node and kept until SCRIPT FLUSH. Scripts
+ * seen only through EVAL are evictable, as in Redis 7.4, because applications that interpolate values generate an
+ * unbounded number of them. A script from another node is compiled on first use. Methods return error replies as
+ * strings.
  */
 import { createHash } from 'node:crypto'
 import type { Args } from '../../resp/index.ts'
@@ -18,12 +19,12 @@ const RECENT_COUNT = 1024
 
 export interface CachedScript {
   readonly sha: string
-  /** The characters of `sha`, four in each number. */
+  /** The characters of `sha`, packed four per integer. */
   readonly shaWords: Int32Array
   readonly source: string
   compiled: Script | string | undefined
   isLoaded: boolean
-  /** Above 1: used again since it was added, or since eviction last looked at it. */
+  /** Greater than 1 if the script has been reused since it was added or last considered for eviction. */
   useCount: number
 }
 
@@ -45,7 +46,10 @@ export class ScriptCache {
   /** Oldest first. */
   readonly #evictable = new Set<CachedScript>()
   #evictableBytes = 0
-  /** By the first characters of the SHA-1: EVALSHA finds its script here without making a string. */
+  /**
+   * Direct-mapped cache on the first characters of the SHA-1, which lets EVALSHA find a script without allocating a
+   * string.
+   */
   readonly #recent = new Array<CachedScript | undefined>(RECENT_COUNT).fill(undefined)
 
   constructor(lua: LuaPorts) {
@@ -111,7 +115,7 @@ export class ScriptCache {
     return typeof program === 'string' ? program : { kind: 'SCRIPT', name: sha, body, flags, program }
   }
 
-  /** Second-chance eviction: a use costs only a count. */
+  /** Second-chance eviction, so that using a script only has to increment a counter. */
   #makeRoom(bytes: number): void {
     const evictable = this.#evictable
     for (const script of evictable) {

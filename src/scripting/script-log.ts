@@ -1,8 +1,10 @@
-/** Script log [Rule]: writes a message of `redis.log` to the log of the node. The arguments are the level and the text. */
+/**
+ * Writes `redis.log` messages to the node's log. The arguments are the level and the text.
+ */
 import type { Args } from '../../resp/index.ts'
 import type { Log, LogFields } from '../log/log.ts'
 
-/** By the numbers of `redis.LOG_DEBUG` to `redis.LOG_WARNING`. */
+/** Indexed by the values of `redis.LOG_DEBUG` through `redis.LOG_WARNING`. */
 const LEVELS = ['debug', 'verbose', 'notice', 'warning'] as const
 
 export function logForScript(log: Log, args: Args, fields?: LogFields): void {

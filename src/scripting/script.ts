@@ -1,4 +1,6 @@
-/** Script [Data]: a script or a function that a request can run, and the ports through which a node reaches the Lua engine. */
+/**
+ * Types for runnable scripts and functions, and the ports through which a node uses the Lua engine.
+ */
 import type { Args } from '../../resp/index.ts'
 import type { HostCall, Program, ScriptEngine, ScriptLimits } from '../lua/redis/host.ts'
 
@@ -15,7 +17,10 @@ export interface Script {
   readonly program: Program
 }
 
-/** All that a thread needs to repeat a run up to the point where the main thread gave it up, and to go on from there. */
+/**
+ * Everything a worker thread needs to replay a script up to the point where the main thread abandoned it, and continue
+ * from there.
+ */
 export interface ScriptJob extends Pick<Script, 'kind' | 'name' | 'body'> {
   readonly request: Args
   readonly keyCount: number
@@ -30,7 +35,7 @@ export interface ScriptJob extends Pick<Script, 'kind' | 'name' | 'body'> {
 export interface ScriptThreadEvents {
   /** While this is true, only `onTick` is called. */
   readonly isHeld: boolean
-  /** Returns the reply, which is copied at once. */
+  /** Returns the reply, which is copied immediately. */
   onCall(kind: HostCall, args: Args): Buffer
   /** Called every few milliseconds. */
   onTick(): void
@@ -40,13 +45,13 @@ export interface ScriptThreadEvents {
 /** Runs one job at a time. */
 export interface ScriptThread {
   start(job: ScriptJob, events: ScriptThreadEvents): void
-  /** Ends the job with this error. No `onCall` follows, but `onEnd` does. */
+  /** Aborts the job with this error. `onCall` is not called again, but `onEnd` is. */
   interrupt(error: string): void
 }
 
 export interface LuaPorts {
-  /** Loads the engine at the first call: a node without scripts pays nothing for it. */
+  /** Loads the engine on first use, so a node without scripts pays nothing for it. */
   engine(): ScriptEngine
-  /** Null: long scripts stay in the main thread. */
+  /** If null, long-running scripts stay on the main thread. */
   readonly thread: ScriptThread | null
 }

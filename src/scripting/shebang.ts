@@ -1,6 +1,6 @@
 /**
- * Shebang [Rule]: reads the first line of a script (`#!lua flags=no-writes`) or of a library (`#!lua name=mylib`). A string
- * result is an error reply. The body begins with the end of that line, so errors name the right line.
+ * Parses the first line of a script (`#!lua flags=no-writes`) or library (`#!lua name=mylib`). Error replies are
+ * returned as strings. The body keeps that line's newline, so line numbers in errors stay correct.
  */
 import { splitWords } from '../config/words.ts'
 import { INVALID_NAME, isValidName, NO_SHEBANG, SCRIPT_FLAG_NAMES } from '../lua/redis/script-flags.ts'
@@ -17,7 +17,7 @@ export function readScriptShebang(source: string): { flags: number; body: string
     if (!option.startsWith('flags=')) return `ERR Unknown lua shebang option: ${option}`
     const names = option.slice('flags='.length)
     for (const name of names === '' ? [] : names.split(',')) {
-      // A flag of Upstash, which its libraries set. It only permits an optimisation.
+      // Set by Upstash client libraries. It only permits an optimization, so it can be ignored.
       if (name === 'allow-key-locking') continue
       const bit = SCRIPT_FLAG_NAMES.indexOf(name)
       if (bit === -1) return `ERR Unexpected flag in script shebang: ${name}`

@@ -1,15 +1,18 @@
 /**
- * Announced address [Rule]: the address of a node as a client is told it: in CLUSTER SLOTS, SHARDS
- * and NODES, in -MOVED, and in the MOVING notice of a node that leaves.
+ * Determines the node address given to a client in CLUSTER SLOTS, SHARDS and NODES, in -MOVED, and in a leaving node's
+ * MOVING notification.
  *
- * Nodes without a configured address listen on all addresses of their machine. A client that has reached one
- * of these nodes reaches the others on the same machine at the same address: loopback, local network or VPN.
+ * Nodes without a configured address listen on all addresses of their machine. A client that has reached one of them
+ * can reach the others on that machine at the same address, whether loopback, LAN or VPN.
  */
 import type { Session } from './session.ts'
 
 export interface Announced {
   readonly host: string
-  /** Bits of ALL_IPV4 and ALL_IPV6 for a node on this machine that listens on all its addresses; 0: only at `host`. */
+  /**
+   * Bitmask of ALL_IPV4 and ALL_IPV6 for a node on this machine that listens on all addresses. 0 if it listens only on
+   * `host`.
+   */
   readonly listensOnAll: number
 }
 
@@ -23,7 +26,7 @@ export function hostOf({ host, listensOnAll }: Announced, session: Session): str
   return host === '' || isUsable(used, listensOnAll) ? used : host
 }
 
-/** The port for the kind of connection that this client has; 0: the node has none. */
+/** Returns the TLS or plaintext port, matching the client's connection, or 0 if the node has none. */
 export function portOf(node: { readonly port: number; readonly tlsPort: number }, session: Session): number {
   return session.connection.isTls ? node.tlsPort : node.port
 }

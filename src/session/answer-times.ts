@@ -1,7 +1,6 @@
 /**
- * Answer times [Machine]: how long clients have waited for replies to the main commands of a
- * cache. The time runs from reading a request until its reply can leave. It includes the quorum,
- * other nodes and everything else the request waited for.
+ * Records response times for the main cache commands, from reading a request until its reply can be sent. This includes
+ * waiting for a quorum, for other nodes, and for anything else.
  */
 
 import type { Connection } from '../../resp/index.ts'
@@ -15,20 +14,20 @@ export class AnswerTimes {
   readonly microseconds = new Float64Array(TIMED_COMMANDS.length)
   readonly buckets = new LatencyBuckets(TIMED_COMMANDS.length)
 
-  /** `kind`: index into TIMED_COMMANDS. */
+  /** `kind` is an index into TIMED_COMMANDS. */
   add(kind: number, microseconds: number): void {
     this.microseconds[kind]! += microseconds
     this.buckets.add(kind, 1, microseconds)
   }
 
-  /** Undefined: the command is not timed, or was never called. */
+  /** Returns undefined if the command is not timed or was never called. */
   histogramOf(command: string): { readonly calls: number; readonly steps: HistogramStep[] } | undefined {
     const kind = TIMED_COMMANDS.indexOf(command)
     if (kind < 0 || this.buckets.counts[kind] === 0) return undefined
     return { calls: this.buckets.counts[kind]!, steps: this.buckets.histogram(kind) }
   }
 
-  /** Undefined as above; else an upper bound in microseconds for the given share (0..1) of the calls. */
+  /** Returns an upper bound in microseconds for the quantile (0..1), or undefined if there are no samples. */
   percentileUs(command: string, share: number): number | undefined {
     const kind = TIMED_COMMANDS.indexOf(command)
     return kind < 0 || this.buckets.counts[kind] === 0 ? undefined : this.buckets.percentileUs(kind, share)
@@ -41,12 +40,13 @@ export class AnswerTimes {
 }
 
 /**
- * Measures how long one client waits for its replies. Of requests that arrive together the last one is timed: its reply leaves
- * when all of them are answered. While a reply is pending, no other request of this client is timed.
+ * Measures one client's response times. In a pipeline only the last request is timed, since its reply is sent after all
+ * the others. While that reply is pending, no other request from this client is timed.
  *
- *   turn begins -> its last request is GET, SET or DEL -> no reply is pending         -> counted
- *                                                      -> a reply waits for others    -> counted when that reply has left
- *                                                      -> the request itself waits    -> checked again after it has run
+ * If the last request of a turn is GET, SET or DEL:
+ * - with no reply pending, the time is recorded immediately
+ * - with a reply pending, it is recorded when that reply is sent
+ * - if the request itself is parked, the check is repeated after it has run
  */
 export class AnswerTimer {
   readonly #session: Session
@@ -71,11 +71,11 @@ export class AnswerTimer {
     this.#requestsBefore = this.#session.requestCount
   }
 
-  /** Clock readings in microseconds: when the first request ran on this node (0: none did), and when the last one had run. */
+  /** `firstUs` is when the first request ran on this node (0 if none did), and `lastUs` is when the last one finished. */
   onTurnEnd(firstUs: number, lastUs: number): void {
     const session = this.#session
     if (this.#kind >= 0 || session.requestCount === this.#requestsBefore) return
-    // Queued commands (MULTI) are answered at once; with CLIENT REPLY OFF there is no reply.
+    // Commands queued in MULTI get an immediate reply, and with CLIENT REPLY OFF there is none.
     if (session.transaction !== null || session.replyMode !== 'on') return
     this.#kind = TIMED_COMMANDS.indexOf(session.lastCommand)
     if (this.#kind < 0) return

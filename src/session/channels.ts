@@ -1,7 +1,7 @@
 /**
- * Channels [Machine]: the subscribers of each channel, shard channel and pattern. Messages are written
- * straight into the subscribers' reply writers. Names are latin1 strings, one character a byte, so binary
- * names need no encoding. Replies to (P|S)SUBSCRIBE and UNSUBSCRIBE are written by these commands.
+ * Tracks the subscribers of each channel, shard channel and pattern, and writes messages directly to their reply
+ * writers. Names are latin1 strings (one character per byte), so they are binary-safe. The subscribe and unsubscribe
+ * commands write their own replies.
  */
 import { type Args, longReplyBytesMin } from '../../resp/index.ts'
 import { matchesGlob } from '../config/glob.ts'
@@ -20,13 +20,13 @@ const LINE_END = Buffer.from('\r\n')
 export interface MessageRelay {
   /** Arguments 1 and 2: channel and message. A client that publishes faster than other nodes can deliver is throttled. */
   publish(session: Session, args: Args): void
-  /** The same for a shard channel. */
+  /** Like `publish`, for a shard channel. */
   publishToShard(session: Session, args: Args): void
-  /** The same for a keyspace event, which throttles no client. */
+  /** Relays a keyspace event. No client is throttled. */
   publishEvent(channel: string, message: Uint8Array, start: number, end: number): void
-  /** A line for the monitors of other nodes. */
+  /** Relays a MONITOR line to other nodes. */
   show(line: string): void
-  /** Another node publishes this message. Its client waits here if that node cannot keep up. */
+  /** Called when a publish is forwarded to another node. Throttles the client if that node cannot keep up. */
   onForwarded(session: Session, args: Args, primaryId: string): void
 }
 
@@ -39,16 +39,16 @@ interface Listeners {
 export class Channels {
   readonly slow = new SlowListeners()
   readonly remote = new RemoteSubscribers()
-  /** The number of subscribers of this name has changed. */
+  /** Called when the subscriber count for a name changes. */
   onChange: (kind: Kind, name: string) => void = () => {}
-  /** Is told of each subscriber before it gets a message. */
+  /** Called for each subscriber before a message is written to it. */
   gate: { hold(session: Session): void } | null = null
   readonly #listeners: Readonly<Record<Kind, Map<string, Listeners>>> = {
     channel: new Map(),
     pattern: new Map(),
     shard: new Map(),
   }
-  /** Set while a message is published that is not for all subscribers. */
+  /** Set while publishing a message that some subscribers must not receive. */
   #isLeftOut: ((session: Session) => boolean) | null = null
 
   get channelCount(): number {
@@ -61,12 +61,12 @@ export class Channels {
     return this.#listeners.shard.size
   }
 
-  /** False: no message can reach a subscriber, so publishers need not even build the channel name. */
+  /** If false, no message can reach a local subscriber, so publishers can skip building the channel name. */
   get hasListeners(): boolean {
     return this.#listeners.channel.size !== 0 || this.#listeners.pattern.size !== 0
   }
 
-  /** Why the session may not subscribe to this many more names, or undefined. */
+  /** Returns an error if the additional subscriptions would exceed the session's limits. */
   refusal(session: Session, count: number, nameBytes: number): string | undefined {
     const subscriptions = session.subscriptions
     if (count + (subscriptions === null ? 0 : subscriptions.count) > SUBSCRIPTIONS_MAX) return TOO_MANY
@@ -106,7 +106,7 @@ export class Channels {
     session.connection.listens(session.isMonitor)
   }
 
-  /** The session was closed or reset. */
+  /** Removes all subscriptions of a closed or reset session. */
   forget(session: Session): void {
     this.slow.forget(session)
     const subscriptions = session.subscriptions
@@ -133,14 +133,14 @@ export class Channels {
     return receivers
   }
 
-  /** A keyspace event of another node. */
+  /** Delivers a keyspace event from another node. */
   publishRemoteEvent(channel: string, message: Uint8Array, start: number, end: number): void {
     this.#isLeftOut = isNodeScope
     this.publish(channel, message, start, end)
     this.#isLeftOut = null
   }
 
-  /** A message that names ports, for the subscribers with TLS or for those without. */
+  /** Publishes only to TLS or only to plaintext subscribers. Used for messages that contain port numbers. */
   publishByKind(isTls: boolean, channel: string, message: Uint8Array, prefix: string): void {
     this.#isLeftOut = ({ connection }) => connection.isTls !== isTls
     this.publish(channel, message, 0, message.length, prefix)
@@ -155,7 +155,7 @@ export class Channels {
     return this.#listeners[kind].keys()
   }
 
-  /** Names with subscribers here, or `withRemote` at any node; with a pattern, only the matching ones. */
+  /** Returns the names with local subscribers (on any node if `withRemote`), optionally filtered by `pattern`. */
   active(kind: Kind, pattern: Uint8Array | undefined, withRemote = false): Buffer[] {
     const here = this.#listeners[kind]
     const all = withRemote ? new Map<string, { name: Buffer }>([...here, ...this.remote.byName[kind]]) : here
@@ -173,7 +173,7 @@ export class Channels {
     return listeners === undefined ? 0 : listeners.sessions.size
   }
 
-  /** `channel`: its name, for subscribers of a pattern. Returns the number of subscribers. */
+  /** `channel` is set only for pattern subscribers. Returns the number of subscribers. */
   #deliver(
     word: string,
     to: Listeners | undefined,
@@ -266,15 +266,15 @@ export const BEHIND_BYTES = 8 * 2 ** 20
 export const WAIT_MS_MAX = 1000
 
 /**
- * Subscribers that have not read the long messages sent to them. The node stops reading from a publisher of long messages until
- * these subscribers have caught up, on this node and on others.
+ * Tracks subscribers that are behind on reading large messages. A publisher of large messages is paused until these
+ * subscribers have caught up, on this node and on others.
  *
- * A long message costs its publisher one request, but costs the node one write for each
- * subscriber, without waiting for the subscriber. So a fast publisher would fill the subscribers'
- * output up to the limit of class `pubsub`, and healthy clients would be disconnected.
+ * A large message costs the publisher one request, but costs the node one non-blocking write per subscriber. Without
+ * backpressure, a fast publisher would fill the subscribers' output buffers up to the `pubsub` limit, and healthy
+ * clients would be disconnected.
  *
- * A publisher waits for a subscriber at most WAIT_MS_MAX from the moment the subscriber fell
- * behind. After that the output limit applies to the subscriber, as in Redis.
+ * A publisher waits at most WAIT_MS_MAX from the moment a subscriber fell behind. After that, the output buffer limit
+ * applies, as in Redis.
  */
 class SlowListeners {
   /** When each subscriber fell behind; NaN until the next tick. */
@@ -289,7 +289,7 @@ class SlowListeners {
     this.#areAwaited = true
   }
 
-  /** The kernel has taken output of this session. */
+  /** Called when some of the session's output has been flushed to the kernel. */
   onDrain(session: Session): void {
     if (this.#behind.size > 0 && session.connection.queuedBytes < BEHIND_BYTES / 2) this.forget(session)
   }

@@ -1,6 +1,6 @@
 /**
- * Client connection [Rule]: adapts a connection (resp/) to the interface that sessions use. The socket's
- * file descriptor is not accessible, so CLIENT LIST shows a number derived from the connection id.
+ * Adapts a connection (resp/) to the interface that sessions use. The socket's file descriptor is not accessible, so
+ * CLIENT LIST shows a number derived from the connection id.
  */
 import type { Connection, OutputLimits } from '../../resp/index.ts'
 import type { AnswerTimer } from './answer-times.ts'

@@ -1,10 +1,9 @@
 /**
- * Client handoff [Machine]: a node that is about to leave tells its clients which node to use instead.
- * Clients subscribe to these notices by CLIENT MAINT_NOTIFICATIONS, as in Redis Cloud; node-redis,
- * ioredis, redis-py, go-redis and Lettuce do so automatically. They receive `MOVING <sequence>
- * <seconds> <host:port>`, connect there, wait for pending replies, and close the old connection.
+ * Redirects clients to other nodes before this node leaves. Clients opt in with CLIENT MAINT_NOTIFICATIONS, as in Redis
+ * Cloud; node-redis, ioredis, redis-py, go-redis and Lettuce do so automatically. They receive `MOVING <sequence>
+ * <seconds> <host:port>`, connect to that address, wait for pending replies, and close the old connection.
  *
- * This node waits only for clients that were notified, and closes no connection itself.
+ * This node waits only for clients that were notified, and does not close any connection itself.
  */
 import type { Clock } from '../scheduling/clock.ts'
 import { hostIn, hostOf, isLoopbackHost, portOf } from './announced-address.ts'
@@ -12,7 +11,7 @@ import type { Clients } from './clients.ts'
 import type { MeshInterface, MeshNode } from './mesh-interface.ts'
 import type { MovingEndpoint, Session } from './session.ts'
 
-/** How long this node waits for clients to move; the notice tells the clients the same time. */
+/** How long this node waits for clients to move. Also sent in the notification. */
 const WAIT_SECONDS_MAX = 3
 /** Some libraries check idle connections only at their next use: do not wait for a client that has been silent for this long. */
 const IDLE_MS = 1000
@@ -28,7 +27,7 @@ export class ClientHandoff {
   readonly #mesh: () => MeshInterface
   readonly #ports: HandoffPorts
   readonly #notified = new Map<Session, number>()
-  /** When the handoff began; NaN: this node is not leaving. */
+  /** When the handoff began, or NaN if this node is not leaving. */
   #beganMs = Number.NaN
   #turn = 0
   #sequence = 0
@@ -43,13 +42,13 @@ export class ClientHandoff {
     return !Number.isNaN(this.#beganMs)
   }
 
-  /** Undefined: the client unsubscribes. */
+  /** An undefined `endpoint` unsubscribes the client. */
   subscribe(session: Session, endpoint: MovingEndpoint | undefined): void {
     session.movingEndpoint = endpoint
     if (this.isLeaving) this.#notify(session)
   }
 
-  /** This node is about to leave. Returns how many clients were notified. */
+  /** Starts the handoff. Returns the number of clients notified. */
   begin(): number {
     this.#beganMs = this.#ports.wallMs()
     this.#turn = this.#ports.random32() >>> 0
@@ -57,7 +56,7 @@ export class ClientHandoff {
     return this.#notified.size
   }
 
-  /** Call this again and again: a blocking command may have been on its way when the notice left. */
+  /** Call repeatedly, because a blocking command may have been in flight when the notification was sent. */
   endWaits(unblock: (session: Session) => boolean): void {
     for (const session of this.#notified.keys()) {
       if (session.wantsUnblock && session.isBlocked && unblock(session)) session.wantsUnblock = false
@@ -93,7 +92,7 @@ export class ClientHandoff {
     this.#notified.set(session, this.#ports.wallMs())
   }
 
-  /** Distributes the clients over the nodes that stay, preferably those in this node's data centre. */
+  /** Distributes clients round-robin over the remaining nodes, preferring those in this node's data center. */
   #endpointFor(session: Session, wanted: MovingEndpoint): string | undefined {
     const nodes = this.#mesh().nodes()
     const staying = nodes.filter(
@@ -114,7 +113,7 @@ export function isStaying(node: MeshNode, session: Session): boolean {
   return !isSelf && status === 'up' && isWell && portOf(node, session) !== 0
 }
 
-/** Undefined: the client cannot reach the node, or cannot parse its address. */
+/** Returns undefined if the client could not reach the node or parse its address. */
 function endpointOf(node: MeshNode, session: Session, wanted: MovingEndpoint): string | undefined {
   const host = hostOf(node, session)
   const readable = [wanted === 'name' ? node.hostname : host, host, node.hostname]

@@ -1,13 +1,13 @@
 /**
- * Client line [Rule]: a session in the format of CLIENT LIST, field for field as in Redis 7.0, and its
- * client type. Where this server has no such figure (reply buffers), the line shows the closest one.
+ * Formats a session as a CLIENT LIST line with the same fields as Redis 7.0, and determines its client type. Fields
+ * with no exact equivalent here (reply buffers) show the closest value.
  */
 import type { Args } from '../../resp/index.ts'
 import type { Session } from './session.ts'
 
 export type ClientType = 'normal' | 'pubsub' | 'replica' | 'master'
 
-/** The client type for a word, ignoring case, or undefined. No client of this server is ever a replica or a master. */
+/** Parses a client type, ignoring case. No client of this server is ever a replica or a master. */
 export function clientTypeOf(word: string): ClientType | undefined {
   const lower = word.toLowerCase()
   if (lower === 'slave') return 'replica'
@@ -37,7 +37,7 @@ export function memoryOf(session: Session, queryBytes = session.connection.pendi
   )
 }
 
-/** `running`: the request of this session that runs now. As in Redis, it still counts as a part of the query buffer. */
+/** `running` is the session's current request. As in Redis, it still counts toward the query buffer. */
 export function clientLine(session: Session, nowMs: number, running?: Args): string {
   const { connection, writer, subscriptions, transaction } = session
   let argumentBytes = 0

@@ -1,13 +1,13 @@
 /**
- * Clients [Machine]: all connected sessions by id, the filters of CLIENT LIST and KILL, figures for INFO, and
- * the requests that CLIENT PAUSE delays. A delayed request is stored unchanged and runs when the pause is over.
+ * Registry of connected sessions. Provides the CLIENT LIST and KILL filters and the stats for INFO, and holds the
+ * requests delayed by CLIENT PAUSE until the pause ends.
  */
 import type { Args } from '../../resp/index.ts'
 import { type ClientType, memoryOf, typeOfSession } from './client-line.ts'
 import { keepArgs } from './kept-args.ts'
 import type { Session } from './session.ts'
 
-/** Filter of CLIENT KILL; undefined: any value. */
+/** CLIENT KILL filter. An undefined field matches any value. */
 export interface ClientFilter {
   readonly id: number | undefined
   readonly address: string | undefined
@@ -34,7 +34,10 @@ export class Clients {
   readonly #held = new Map<Session, readonly [args: Args, resume: Resume]>()
   /** The id of the newest client. */
   latestId = 0
-  /** Added to the ids that clients see. Each process of a mesh draws one of 2^48, so that their ranges do not meet. */
+  /**
+   * Offset added to the ids that clients see. Each process in a mesh picks one of 2^48 at random, so that id ranges do
+   * not overlap.
+   */
   idBase = 0
 
   /** RESP and HTTP clients share one sequence, because other nodes tell clients apart by the low bits of their ids. */
@@ -70,7 +73,7 @@ export class Clients {
     return this.#byId.get(publicId - this.idBase)
   }
 
-  /** In the order of connecting. */
+  /** Returns the sessions in the order they connected. */
   all(): IterableIterator<Session> {
     return this.#byId.values()
   }
@@ -103,7 +106,10 @@ export class Clients {
     return figures
   }
 
-  /** The largest clients, without which the others fit into the limit. Those with CLIENT NO-EVICT count, but stay. */
+  /**
+   * Returns the largest clients that must be evicted to get within the limit. CLIENT NO-EVICT clients are counted but
+   * never returned.
+   */
   beyond(limitBytes: number): Session[] {
     let excessBytes = -limitBytes
     for (const session of this.all()) excessBytes += memoryOf(session)
@@ -123,12 +129,12 @@ export class Clients {
     session.connection.block()
   }
 
-  /** The stored request will never run. False: the session has none. */
+  /** Discards the session's held request. Returns false if it has none. */
   dropHeld(session: Session): boolean {
     return this.#held.delete(session)
   }
 
-  /** The pause is over: runs the stored requests in order. Requests that are stored meanwhile wait for the next call. */
+  /** Runs the held requests in order after a pause. Requests that are held during this call wait for the next one. */
   releaseHeld(run: (session: Session, args: Args, resume: Resume) => void): void {
     const held = [...this.#held]
     this.#held.clear()

@@ -1,11 +1,11 @@
 /**
- * Consistency level [Data]: how many owners of a key must take part in a read or a write. Set by
- * MESH CONSISTENCY, by the policy for a pattern of keys, or by configuration.
+ * Consistency levels: how many owners of a key must take part in a read or write. Set by MESH CONSISTENCY, by a key
+ * pattern policy, or by configuration.
  */
 
 export type Level = 'one' | 'quorum' | 'all'
 
-/** The weakest first. Forwarded frames name a level by its place here. */
+/** Weakest first. Forwarded frames encode a level as its index in this list. */
 export const LEVELS: readonly Level[] = ['one', 'quorum', 'all']
 
 /** The stricter of two levels; the first may still be unknown. */

@@ -1,7 +1,7 @@
 /**
- * Consistency policy [Machine]: the consistency levels of a request, chosen by its keys: the first rule
- * whose pattern matches, else the configured levels. A request with several keys gets the strictest of
- * their levels. A connection that has set its own levels keeps them. Not called while there are no rules.
+ * Chooses a request's consistency levels from its keys. The first rule with a matching pattern applies, or else the
+ * configured levels. A multi-key request gets the strictest level among its keys. Levels set explicitly on a connection
+ * take precedence. Not used when there are no rules.
  */
 import type { Args } from '../../resp/index.ts'
 import { matchesGlob } from '../config/glob.ts'
@@ -20,7 +20,7 @@ export class ConsistencyPolicy {
   readonly #read: number
   readonly #write: number
 
-  /** `read` and `write`: the configured levels of the node. */
+  /** `read` and `write` are the node's configured levels. */
   constructor(rules: readonly PolicyRule[], read: Level, write: Level) {
     this.#read = LEVELS.indexOf(read)
     this.#write = LEVELS.indexOf(write)

@@ -1,12 +1,11 @@
 /**
- * Consistency [Rule]: the read and write consistency levels with which a session starts. Their
- * effect on reads and writes is defined in src/replication.
+ * Sets a session's initial read and write consistency levels. Their effect is implemented in src/replication.
  */
 import type { Config } from '../config/index.ts'
 import { type Level, stricter } from './consistency-level.ts'
 import type { Session } from './session.ts'
 
-/** The configured levels: for new sessions and after RESET. */
+/** Applies the configured levels to a new or reset session. */
 export function useConfiguredLevels(session: Session, config: Config): void {
   session.readLevel = stricter(session.readLevelMin, config.text('read-consistency') as Level)
   session.writeLevel = config.text('write-consistency') as Level

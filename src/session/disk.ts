@@ -1,11 +1,11 @@
 /**
- * Disk [Data]: the disk of a node, as commands and figures see it. src/disk/ implements it.
+ * The persistence interface used by commands and stats. Implemented in src/disk/.
  */
 import type { Session } from './session.ts'
 
 export interface DiskFigures {
   readonly path: string
-  /** While the node loads: since when, and how many bytes it has read of how many. */
+  /** Progress while the node is loading from disk, otherwise null. */
   readonly loading: {
     readonly sinceMs: number
     readonly bytes: number
@@ -18,12 +18,12 @@ export interface DiskFigures {
   readonly freeBytes: number
   /** Changes that are only in memory. */
   readonly backlogBytes: number
-  /** Writes that need room are refused. */
+  /** Writes that need more disk space are being refused. */
   readonly isFull: boolean
   /** The log cannot be written at all. */
   readonly isStuck: boolean
   readonly isSyncPending: boolean
-  /** For how long the running sync has lasted. */
+  /** How long the current fsync has been running. */
   readonly stalledMs: number
   readonly writtenBytes: number
   readonly syncs: number
@@ -34,30 +34,33 @@ export interface DiskFigures {
   readonly saving: { readonly sinceMs: number; readonly keys: number } | null
   readonly saves: number
   readonly savedMs: number
-  /** -1: there was none since the start. */
+  /** -1 if there has been no save since startup. */
   readonly lastSaveSeconds: number
   readonly failuresInARow: number
   readonly changesSinceSave: number
-  /** Files that were found damaged, and are kept aside. Each call lists the folder, because an operator removes them. */
+  /**
+   * Returns the corrupt files that were quarantined. Lists the directory on each call, because an operator may have
+   * removed them.
+   */
   damagedFiles(): readonly string[]
 }
 
 export interface NodeDisk {
   readonly isLoading: boolean
-  /** This disk has little room. */
+  /** The local disk is low on space. */
   readonly isFull: boolean
-  /** The disk of another owner has. */
+  /** Another owner's disk is low on space. */
   isPeerFull: boolean
-  /** The error for all writes while the log cannot take them. */
+  /** The error for all writes while the log is unwritable. */
   readonly writeRefusal: string | undefined
   /** The error for requests that need data, while the node loads. */
   readonly loadingError: string
   readonly figures: DiskFigures
-  /** On a node that is alone: the reply from `length` on leaves when all changes so far count as confirmed. */
+  /** On a standalone node, holds the reply at offset `length` until all changes so far are committed. */
   holdReply(session: Session, length: number): void
-  /** Both call `run` in the order of the calls, perhaps within this one. */
+  /** Both methods run their callbacks in call order, possibly synchronously. */
   whenConfirmed(run: () => void): void
   whenSynced(run: () => void): void
-  /** Begins a snapshot. False: one is being written, and `done` is not called. */
+  /** Starts a snapshot. Returns false without calling `done` if one is already in progress. */
   save(done?: (isSaved: boolean) => void): boolean
 }

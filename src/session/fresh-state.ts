@@ -1,5 +1,5 @@
 /**
- * Fresh state [Rule]: creates the objects that all sessions of a new node share, and connects them as NodeState requires.
+ * Creates and wires up the `NodeState` that all sessions of a new node share.
  */
 
 import type { ConnectionStats } from '../../resp/index.ts'
@@ -36,7 +36,7 @@ import { Tracking } from './tracking.ts'
 import { Waiters } from './waiters.ts'
 import { Watches } from './watches.ts'
 
-/** The hooks that a mesh fills (mesh/node.ts). */
+/** Hooks that the mesh installs later (mesh/node.ts). */
 const WITHOUT_MESH = {
   directivePeers: null,
   userPeers: null,

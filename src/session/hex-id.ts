@@ -1,6 +1,6 @@
 /**
- * Hex id [Rule]: the 40 hex characters by which Redis clients know a node or a shard, derived from its name.
- * The same name gives the same id on every node, so an id survives restarts. An id is no proof of identity.
+ * Derives the 40-character hex id by which Redis clients identify a node or shard. The id depends only on the name, so
+ * it is the same on every node and survives restarts. It is not proof of identity.
  */
 import { createHash } from 'node:crypto'
 

@@ -1,6 +1,6 @@
 /**
- * History [Machine]: the figures of this node over the last hour, one point for every ten seconds. The node keeps them, so the web
- * page shows the time before somebody opened it.
+ * Keeps the last hour of this node's stats, with one data point every ten seconds, so that the web UI can show the time
+ * before it was opened.
  */
 
 import type { Keyspace } from '../store/keyspace.ts'
@@ -11,17 +11,17 @@ import type { Statistics } from './statistics.ts'
 export const POINT_MS = 10_000
 export const POINTS_MAX = 360
 
-/** What has happened during a point. */
+/** Counters recorded as a delta per interval. */
 export const COUNTERS = ['operations', 'hits', 'misses', 'evictions', 'errors'] as const
 type Counts = Record<(typeof COUNTERS)[number], number>
 
 export interface HistoryPoint extends Counts {
-  /** Its start: a multiple of `POINT_MS`, so that the points of all nodes fit together. */
+  /** Start of the interval. A multiple of `POINT_MS`, so that the points of all nodes line up. */
   readonly atMs: number
   readonly keys: number
   readonly clients: number
   readonly usedBytes: number
-  /** 0: no client has waited for a reply. */
+  /** 0 if there were no latency samples. */
   readonly p99Ms: number
 }
 
@@ -30,7 +30,7 @@ export class History {
   readonly #statistics: Statistics
   readonly #clients: Clients
   readonly #points: HistoryPoint[] = []
-  /** The start of the point that is not complete yet, and the totals at that time. */
+  /** Start of the current interval, and the totals at that time. */
   #atMs = 0
   #before: Counts
   #latencyBefore: LatencyBuckets | undefined
@@ -54,7 +54,7 @@ export class History {
     this.#latencyBefore = this.#statistics.answers.buckets.merged()
   }
 
-  /** The oldest first. The last one is not complete yet. */
+  /** Returns the points oldest first. The last one is still incomplete. */
   since(sinceMs: number): HistoryPoint[] {
     const fromMs = Math.max(sinceMs, this.#atMs - POINTS_MAX * POINT_MS, 1)
     return [...this.#points, this.#openPoint()].filter(({ atMs }) => atMs >= fromMs)
@@ -62,7 +62,7 @@ export class History {
 
   #openPoint(): HistoryPoint {
     const counts = this.#totals()
-    // After CONFIG RESETSTAT a total is below the one before.
+    // After CONFIG RESETSTAT, a total can be lower than its previous value.
     for (const name of COUNTERS) if (counts[name] >= this.#before[name]) counts[name] -= this.#before[name]
     const latency = this.#statistics.answers.buckets.merged(this.#latencyBefore)
     return {

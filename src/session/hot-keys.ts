@@ -1,30 +1,31 @@
 /**
- * Hot keys [Machine]: finds the keys that cost this node most, while an operator looks. At all other times it is off.
+ * Finds the keys that cost this node the most. Sampling is active only while an operator is polling the results.
  *
- * A key is hot if it is used often, or if its commands are slow. Calls are sampled, about a thousand a second whatever the load. A
- * slow command may be too rare for a sample, so each one counts: it is timed anyway, and noting it costs far less than running it.
+ * A key is hot if it is accessed often or its commands are slow. About 1000 calls per second are sampled, regardless of
+ * load. Slow commands may be too rare to be sampled, so all of them are recorded: they are timed anyway, and recording
+ * one costs far less than running it.
  */
-/** Reports show so much of the name of a key. */
+/** Key names in reports are truncated to this length. */
 export const NAME_BYTES_MAX = 256
-/** A command that takes longer counts with its time. */
+/** Commands slower than this are recorded with their duration. */
 export const SLOW_US = 100
 export const HOT_KEYS_MAX = 1024
 const SAMPLES_PER_SECOND = 1000
-/** With fewer samples a key may be an ordinary one that was drawn by chance. */
+/** A key with fewer samples may have been sampled by chance. */
 const SAMPLES_MIN = 3
-/** What a call costs if it is not slow: only for the order of the keys. */
+/** Assumed cost of a fast call. Used only for ranking. */
 const CALL_US = 5
-/** Sampling goes on for so long after the last look. */
+/** How long sampling continues after the last poll. */
 const ON_MS = 10_000
-/** When the figures cover this time they are halved, so that old calls fade. */
+/** When the counts span this much time, they are halved so that old calls decay. */
 const WINDOW_MS = 20_000
 
 export interface HotKey {
   readonly database: number
-  /** One character for each byte. A long name is cut. */
+  /** The key as latin1, truncated if long. */
   readonly key: string
   readonly keyBytes: number
-  /** The last slow command, or else the last one that was drawn. */
+  /** The last slow command, or else the last sampled one. */
   readonly command: string
   readonly callsPerSecond: number
   readonly slowMsPerSecond: number
@@ -39,7 +40,7 @@ interface Tally {
   slowUs: number
 }
 
-/** The length keeps apart most of the long names that begin alike. */
+/** Including the length distinguishes most truncated names that share a prefix. */
 export function identityOf({ database, key, keyBytes }: KeyUse): string {
   return `${database} ${keyBytes} ${key}`
 }
@@ -52,7 +53,7 @@ export class HotKeys {
   isOn = false
   readonly #random32: () => number
   readonly #tallies = new Map<string, Tally>()
-  /** One call of so many is drawn. */
+  /** On average, one call in this many is sampled. */
   #stride = 1
   #callsLeft = 1
   #sinceMs = 0
@@ -62,14 +63,17 @@ export class HotKeys {
     this.#random32 = random32
   }
 
-  /** Call it for each command. The gaps are random, because a client may repeat its commands in a fixed order. */
+  /**
+   * Call for each command. The gaps between samples are random, because a client may repeat its commands in a fixed
+   * order.
+   */
   drawsCall(): boolean {
     if (--this.#callsLeft > 0) return false
     this.#callsLeft = 1 + ((this.#random32() >>> 0) % (2 * this.#stride - 1))
     return true
   }
 
-  /** `slowUs`: the time of a slow command, or 0 for a call that was drawn. */
+  /** `slowUs` is the duration of a slow command, or 0 for a sampled call. */
   add(use: KeyUse, slowUs: number): void {
     const name = identityOf(use)
     let tally = this.#tallies.get(name)
@@ -83,7 +87,7 @@ export class HotKeys {
     tally.samples += this.#stride === 1 || slowUs >= 10 * SLOW_US ? SAMPLES_MIN : 1
   }
 
-  /** The hottest keys first. The first look starts the sampling, and finds nothing. */
+  /** Returns the hottest keys first. The first call starts sampling and returns nothing. */
   look(nowMs: number, opsPerSecond: number, countMax: number): HotKey[] {
     if (!this.isOn) this.#sinceMs = nowMs
     this.isOn = true

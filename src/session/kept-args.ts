@@ -1,7 +1,6 @@
 /**
- * Kept arguments [Rule]: copies of requests that must outlive the tick in which they arrived. The
- * raw request and its arguments lie in one range of bytes. The range is copied unchanged, so that
- * a kept request can still be forwarded as it was sent.
+ * Copies requests that must outlive the tick in which they arrived. The raw request and its arguments occupy one byte
+ * range, which is copied verbatim so that the request can still be forwarded as it was sent.
  */
 import { Args } from '../../resp/index.ts'
 

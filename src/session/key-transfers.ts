@@ -1,16 +1,16 @@
 /**
- * Key transfers [Data]: the port for the commands that move keys over a connection of their own (process/transfer/node-transfers.ts).
- * They run at the node of their client, whichever nodes have the keys. Each replies to its session later.
+ * Interface for the commands that transfer keys over a separate connection (process/transfer/node-transfers.ts). They
+ * run on the client's node regardless of which nodes own the keys, and reply asynchronously.
  */
 import type { Session } from './session.ts'
 
-/** A request of MIGRATE. */
+/** A parsed MIGRATE request. */
 export interface Migration {
   readonly host: string
   readonly port: number
   readonly database: number
   readonly timeoutMs: number
-  /** The arguments of AUTH; none: it is not sent. */
+  /** The AUTH arguments. If empty, AUTH is not sent. */
   readonly credentials: readonly Buffer[]
   readonly keys: readonly Buffer[]
   readonly copies: boolean

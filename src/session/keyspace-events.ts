@@ -1,9 +1,9 @@
 /**
- * Keyspace events [Rule]: keyspace notifications. A change of a key is published on `__keyspace@<db>__:<key>`
- * (the message is the event) and on `__keyevent@<db>__:<event>` (the message is the key).
- * notify-keyspace-events selects the event classes; its letters are defined in src/config/keyspace-events.ts.
+ * Publishes keyspace notifications. A key change is published on `__keyspace@<db>__:<key>` (the message is the event)
+ * and on `__keyevent@<db>__:<event>` (the message is the key). notify-keyspace-events selects the event classes; its
+ * letters are defined in src/config/keyspace-events.ts.
  *
- * Only the primary of the key publishes an event. It is relayed if a client of another node has subscribed to it.
+ * Only the key's primary publishes an event. It is relayed if a client on another node has subscribed to it.
  */
 import { EVENT_KEYEVENT, EVENT_KEYSPACE } from '../config/keyspace-events.ts'
 import type { NodeState } from './node-state.ts'

@@ -1,7 +1,6 @@
 /**
- * Latency buckets [Machine]: histograms of durations, one for each kind of event, in typed arrays: to count
- * a duration allocates nothing, except for the first of its kind.
- * The bucket of a duration is its power of two and the three bits below it.
+ * Log-linear latency histograms, one per event kind. They use typed arrays, so only the first sample of a kind
+ * allocates. A duration's bucket is determined by its highest set bit and the next three bits.
  */
 /** 248 buckets from 8 ns to 1 s. */
 const LATENCY_BUCKETS = 256
@@ -11,7 +10,7 @@ const UNITS_MAX = 2 ** 30
 /** Slightly less than 1000, so that each doubling ends at the microsecond that Redis prints for it. */
 const UNITS_PER_US = 992
 const ROUNDING = 0.5
-/** Shared by the kinds without events: a program uses few of the hundreds of commands. */
+/** Shared by all kinds without samples, since an application uses few of the hundreds of commands. */
 const NO_EVENTS = new Float64Array(LATENCY_BUCKETS)
 
 /** `calls` calls took at most `upToUs`. */
@@ -20,7 +19,7 @@ export interface HistogramStep {
   readonly calls: number
 }
 
-/** Bucket boundaries from 1 us on: two in each doubling. */
+/** Returns a bucket boundary. Boundaries start at 1 us, with two per power of two. */
 export function boundUs(step: number): number {
   const units = 2 ** (10 + Math.floor(step / 2))
   return (step % 2 === 0 ? units : units * 1.5) / UNITS_PER_US
@@ -52,7 +51,7 @@ export class LatencyBuckets {
     this.#writable(kind)[this.#lastBuckets[kind]!]!++
   }
 
-  /** Upper bound in microseconds for the given share (0..1) of a kind; slightly above the exact value. */
+  /** Returns an upper bound in microseconds for the quantile (0..1), slightly above the exact value. */
   percentileUs(kind: number, share: number): number {
     const buckets = this.#buckets[kind]!
     const wanted = Math.max(1, Math.ceil(this.counts[kind]! * share))
@@ -64,7 +63,7 @@ export class LatencyBuckets {
     return 0
   }
 
-  /** Cumulative histogram of a kind in steps of doubled time; steps without calls are left out. */
+  /** Returns a kind's cumulative histogram in power-of-two steps, omitting empty steps. */
   histogram(kind: number): HistogramStep[] {
     const buckets = this.#buckets[kind]!
     const steps: HistogramStep[] = []
@@ -91,7 +90,7 @@ export class LatencyBuckets {
     return count
   }
 
-  /** All kinds as kind 0 of a new histogram, without the events of `earlier`, which is a former result. */
+  /** Merges all kinds into kind 0 of a new histogram and subtracts `earlier`, a previous result of this method. */
   merged(earlier = new LatencyBuckets(1)): LatencyBuckets {
     const total = new LatencyBuckets(1)
     const used = this.#buckets.filter((buckets) => buckets !== NO_EVENTS)

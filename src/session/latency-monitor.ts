@@ -1,6 +1,6 @@
 /**
- * Latency monitor [Machine]: for each kind of event that can delay clients, the latest samples above a threshold:
- * at most one a second, the slowest of that second. While the threshold is 0, an event costs one comparison.
+ * Keeps the latest latency samples above a threshold for each kind of event that can delay clients. Only the slowest
+ * sample of each second is kept. When the threshold is 0, an event costs one comparison.
  */
 const SAMPLES_MAX = 160
 /** Event names are constants in this code, so there are few. Events beyond the limit are not kept. */
@@ -49,7 +49,7 @@ export class LatencyEvent {
 }
 
 export class LatencyMonitor {
-  /** 0: monitoring is off. */
+  /** 0 disables monitoring. */
   thresholdMs = 0
   readonly #events = new Map<string, LatencyEvent>()
 
@@ -64,7 +64,7 @@ export class LatencyMonitor {
     known.add(Math.floor(ms), Math.floor(nowMs / 1000))
   }
 
-  /** For a part that has no clock of its own. */
+  /** Returns a stopwatch for a component that has no clock of its own. */
   timerOf(
     event: string,
     clock: { monotonicUs(): number; wallMs(): number },

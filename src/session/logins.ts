@@ -1,5 +1,5 @@
 /**
- * Logins [Rule]: who a session is: at its start, after a password, and when the users of the mesh change.
+ * Determines a session's user: on connect, on authentication, and when the mesh's users change.
  */
 
 import { isOwnAddress } from '../transport/own-addresses.ts'
@@ -8,22 +8,22 @@ import { hostIn } from './announced-address.ts'
 import type { Credentials, NodeState } from './node-state.ts'
 import type { Session } from './session.ts'
 
-/** Of a client on another machine, while this node has not heard the users of its mesh. */
+/** Placeholder user for remote clients until this node has received the mesh's users. */
 export const UNDECIDED = powerlessUser(DEFAULT_USER)
 const USERS_UNKNOWN =
   'LOADING this node has not received the users of its mesh yet: try again or use another node. Until then it admits only an administrator on its own machine'
 const ROLL_CALL =
   'LOADING the mesh is waiting for nodes that hold its data: run hypercache status on the machine of this node'
 
-/** The error for a client that cannot log in before this node has heard the users of its mesh. */
+/** Returns the error for a client that cannot log in until this node has received the mesh's users. */
 export function usersUnknown(node: NodeState): string {
   if (node.disk?.isLoading) return node.disk.loadingError
   return rollCallError(node, undefined) ?? USERS_UNKNOWN
 }
 
 /**
- * Undefined unless the roll call waits for missing nodes. The users on a disk may be out of date, so they admit nobody. But a client
- * that they would admit may know which nodes are missing.
+ * Returns an error if cold-start recovery is waiting for missing nodes. The users stored on disk may be stale, so they
+ * cannot be used to log in. A client that they would authenticate is still allowed to see which nodes are missing.
  */
 export function rollCallError(
   { router, users }: NodeState,
@@ -49,15 +49,18 @@ export function beginLogin({ users }: NodeState, session: Session): void {
   session.isAuthenticated = named?.isOn === true || isOpen(users.default)
 }
 
-/** The user that has this password. `isLocal`: the client is on this machine. */
+/** Returns the user if the credentials are valid. `isLocal` reports whether the client is on this machine. */
 export function userWith({ users }: NodeState, given: Credentials, isLocal: () => boolean): User | undefined {
   const user = users.get(given.user)
-  // An unknown name takes as long as a known one.
+  // Check the password even for an unknown user, so that timing does not reveal which names exist.
   const isRight = admits(user ?? UNDECIDED, Buffer.from(given.password, 'latin1'))
   return isRight && (users.isKnown || (isLocal() && users.isAdministrator(user!))) ? user : undefined
 }
 
-/** The log allows ten lines a second. It names only users that exist, because people type passwords in the wrong place. */
+/**
+ * The log is rate-limited to ten lines per second. Only existing user names are logged, because people type passwords
+ * into the wrong field.
+ */
 export function noteFailedLogin(
   node: NodeState,
   userName: string,
@@ -72,8 +75,9 @@ export function noteFailedLogin(
 }
 
 /**
- * The users have changed. As in Redis, a session goes on under the new rules, also if its user is off now. It ends with its user,
- * and with the right to one of its channels. `wasKnown`: the sessions have logged in with the users of the mesh.
+ * Revalidates all sessions after the users have changed. As in Redis, a session continues under the new rules even if
+ * its user is now disabled. It is closed if its user is deleted or loses access to a subscribed channel. `wasKnown`
+ * means that the sessions authenticated against the mesh's users.
  */
 export function renewLogins(node: NodeState, wasKnown: boolean): void {
   for (const session of [...node.clients.all()]) {
@@ -82,7 +86,8 @@ export function renewLogins(node: NodeState, wasKnown: boolean): void {
     // The user of an HTTP token has no rules that could change.
     if (old === UNDECIDED || old.selectors.length === 0) continue
     const user = node.users.get(old.name)
-    // HTTP shows its password with each request. A password of this node's file may have been changed while the node was away.
+    // HTTP clients send their password with each request. A password from the local file may have been changed while
+    // this node was offline.
     const needsSameLogin = session.isHttp || (!wasKnown && session.isAuthenticated)
     const isOver =
       user === undefined || (needsSameLogin && !keepsLogins(old, user)) || !mayGoOn(node, session, user)
@@ -108,7 +113,7 @@ function mayGoOn({ users }: NodeState, { isMonitor, subscriptions }: Session, us
   )
 }
 
-/** Closes a client's connection. `getsReply`: its own request has caused that, and is still answered. */
+/** Closes a client's connection. Set `getsReply` if the client's own request caused this and must still get its reply. */
 export function disconnect(node: NodeState, session: Session, getsReply: boolean): void {
   session.isClosing = true
   if (getsReply) return session.connection.closeAfterFlush()

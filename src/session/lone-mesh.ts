@@ -1,6 +1,6 @@
 /**
- * Single-node mesh [Rule]: what commands see of the mesh on a node without peers: one member that
- * owns every slot. All values are read from the configuration at each call.
+ * Implements `MeshInterface` for a standalone node: one member that owns every slot. Values are read from the
+ * configuration on each call.
  */
 import type { Config } from '../config/index.ts'
 import { portsOf } from '../config/ports.ts'

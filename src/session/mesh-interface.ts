@@ -1,6 +1,6 @@
 /**
- * Mesh interface [Data]: what commands can read from the mesh and request of it, as `node.mesh`. On a
- * single node it describes a mesh of one node, so the rows of CLUSTER and MESH need no special case.
+ * The interface through which commands query and control the mesh (`node.mesh`). On a standalone node it describes a
+ * one-node mesh, so the CLUSTER and MESH commands need no special case.
  */
 import type { PlacementFacts } from '../log/placement-sentences.ts'
 import type { Faults } from '../transport/fault-injection.ts'
@@ -15,15 +15,15 @@ export interface MeshNode {
   /** The configured name (`--id`), or the id. */
   readonly name: string
   /**
-   * The address for clients; never 0.0.0.0. Empty only for this node itself, when it listens on all
-   * addresses and none is configured: then each client is told the address to which it has connected.
+   * The client-facing address, never 0.0.0.0. Empty only for the local node when it listens on all addresses and none
+   * is configured. Each client is then given the address it connected to.
    */
   readonly host: string
-  /** For a node on this machine: on which addresses besides `host` the node listens (announced-address.ts). */
+  /** For a node on this machine, the address families it listens on besides `host` (announced-address.ts). */
   readonly listensOnAll: number
   /** The announced hostname, or `host` if that is a name. */
   readonly hostname: string
-  /** For clients without and with TLS; 0: the node has no such port. */
+  /** Plaintext and TLS client ports, or 0 if not enabled. */
   readonly port: number
   readonly tlsPort: number
   /** Address and port for peers. */
@@ -41,11 +41,11 @@ export interface MeshNode {
   readonly circuit: 'closed' | 'open' | 'probing' | 'none'
   /** Moving average of the node's reply time. */
   readonly answerMs: number
-  /** Points on the ring; 0: the node stores no data. */
+  /** Number of points on the hash ring. 0 if the node stores no data. */
   readonly weight: number
-  /** Position in the age order of the mesh; 1 is the oldest node. Shown in place of Redis' config epoch. */
+  /** Rank by join order, where 1 is the oldest node. Shown in place of the Redis config epoch. */
   readonly upNumber: number
-  /** Wall clock time (ms) of the last ping without a reply (0: none), and of the last sign of life. */
+  /** Wall-clock time (ms) of the last unanswered ping (0 if none), and when the node was last seen. */
   readonly pingSentMs: number
   readonly pongReceivedMs: number
 }
@@ -123,7 +123,7 @@ export interface RepairState {
     readonly outcome: string
     readonly intervalMs: number
     readonly dueInMs: number
-    /** -1: never. */
+    /** -1 if never compared. */
     readonly comparedMsAgo: number
     readonly slotsLeft: number
   }[]
@@ -140,22 +140,22 @@ export interface Bound {
   readonly beyond: string
 }
 
-/** A line of MESH INFO, the metric that shows it, and its value of that metric's label. */
+/** A MESH INFO line, with the metric that exports it and its label value. */
 export type Figure = readonly [name: string, value: string | number, metric?: FigureMetric, label?: string]
 
 export interface FigureMetric {
   readonly help: string
   readonly label?: string
-  /** The values of the label, if a scrape lists them in another sequence than MESH INFO. */
+  /** The label values, if a scrape lists them in a different order than MESH INFO. */
   readonly sequence?: readonly string[]
-  /** The factor from the unit of the figure to the unit of the metric. */
+  /** Conversion factor from the stat's unit to the metric's unit. */
   readonly scale?: number
 }
 
 export interface MeshEvent {
   readonly atMs: number
   readonly text: string
-  /** A single step of gossip, which the log shows only at level verbose. */
+  /** A low-level gossip event, logged only at the verbose level. */
   readonly isVerbose?: boolean
 }
 
@@ -164,10 +164,10 @@ export interface NamedNode {
   readonly name: string
 }
 
-/** A mesh with the name of this one that was founded separately. */
+/** A separately bootstrapped mesh with the same name as this one. */
 export interface OtherMesh {
   readonly meshId: string
-  /** Of its nodes that were heard. */
+  /** Addresses of its nodes seen so far. */
   readonly addresses: readonly string[]
 }
 
@@ -177,40 +177,40 @@ export type PlacementMode = (typeof PLACEMENT_MODES)[number]
 
 export interface PlacementStatus extends PlacementFacts {
   readonly mode: PlacementMode
-  /** When a request last needed one primary, to the hour; 0: none has lately. */
+  /** When a request last needed a single primary, rounded to the hour. 0 if none has recently. */
   readonly lastRequestAtMs: number
 }
 
-/** What a node knows of its mesh without asking another node. */
+/** A node's local view of its mesh. */
 export interface Situation {
-  /** False: this is a single node. */
+  /** False on a standalone node. */
   readonly isOn: boolean
   readonly meshId: string
-  /** Slots without a primary, or without a quorum in reach. */
+  /** Number of slots without a primary or a reachable quorum. */
   readonly unservedSlots: number
-  /** Ids of primaries that say that they do not serve their slots. */
+  /** Ids of primaries that report not serving their slots. */
   readonly stalled: readonly string[]
   readonly awaited: readonly (NamedNode & { readonly isEmpty?: boolean })[]
-  /** While this node is no member: the seeds that do not answer, and how many more nodes a new mesh needs. */
+  /** Until this node is a member: the unresponsive seeds, and how many more nodes are needed to bootstrap a mesh. */
   readonly seeking:
     | { readonly seeds: readonly string[]; readonly count: number; readonly needsAllSeeds?: boolean }
     | undefined
-  /** While this node is no member: the nodes that it can ask all the same. */
+  /** The nodes that can be queried while this node is not a member. */
   readonly peerIds: readonly string[]
   readonly replicationFactor: number
-  /** The fewest owners in reach that any slot has, and how many of them may still fail. */
+  /** The minimum number of reachable owners across all slots, and how many more of them may fail. */
   readonly copies: number
   readonly spareOwners: number
-  /** Nodes that the mesh has removed because they did not answer. */
+  /** Nodes that the mesh has removed for being unresponsive. */
   readonly lost: readonly (NamedNode & { readonly address: string })[]
   readonly otherMesh: OtherMesh | null
 }
 
 export interface MeshInterface {
-  /** False: this is a single node. */
+  /** False on a standalone node. */
   readonly isOn: boolean
   readonly selfId: string
-  /** `fail` if the verdict is red (mesh/management/verdict.ts). */
+  /** `fail` if the mesh health is `down` (mesh/management/verdict.ts). */
   readonly state: 'ok' | 'fail'
   /** This node is a member, has its share of the keys, and can get requests served. */
   readonly isReady: boolean
@@ -249,15 +249,18 @@ export interface MeshInterface {
   events(countMax: number): readonly MeshEvent[]
   /** What the split-brain resolver would decide now, as text. */
   explainSplit(): string
-  /** Figures for MESH INFO and for the mesh section of INFO, in order. */
+  /** Stats for MESH INFO and the mesh section of INFO, in display order. */
   figures(): readonly Figure[]
   /** Injected faults between this node and its peers; null when debugging was not enabled at start. */
   readonly faults: Faults | null
-  /** Undefined when done or started; else an error reply without its dash. */
+  /**
+   * These return undefined if the operation succeeded or started, and otherwise an error reply without the leading
+   * dash.
+   */
   meet(host: string, busPort: number): string | undefined
   forget(nodeId: string): string | undefined
   leave(): string | undefined
-  /** MESH PLACEMENT with a mode. The reply may come later: the other nodes may have to tell their memory. */
+  /** Implements MESH PLACEMENT with a mode. May reply asynchronously, after querying the memory of the other nodes. */
   orderPlacement(session: Session, mode: PlacementMode, isForced: boolean): void
   /** CLUSTER FAILOVER: always an error. The primary of a slot is the first owner that is ready, so no manual failover exists. */
   failover(): string | undefined

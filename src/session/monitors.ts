@@ -1,14 +1,14 @@
 /**
- * Monitors [Machine]: sessions that receive every request (MONITOR), and the line sent for each.
- * Secrets in requests are redacted. Which commands are shown is decided by their rows. The node of a client makes the lines of its
- * requests, and relays them while another node has a monitor.
+ * Implements MONITOR: tracks the monitoring sessions and formats a line for each request, with secrets redacted.
+ * Command definitions determine which commands are shown. A client's own node formats its requests, and relays the
+ * lines while another node has a monitor.
  */
 import type { Args } from '../../resp/index.ts'
 import { isSecretArgument, REDACTED } from './secret-arguments.ts'
 import type { Session } from './session.ts'
 
 export class Monitors {
-  /** The monitors at other nodes. */
+  /** Number of monitors on other nodes. */
   remoteCount = 0
   onChange: () => void = () => {}
   readonly #sessions = new Set<Session>()
@@ -41,7 +41,7 @@ export class Monitors {
     this.onChange()
   }
 
-  /** Shows a request that `session` has just run. `addressWord` replaces the address for requests of scripts. */
+  /** Reports a request that `session` has just run. Commands called from scripts override `address`. */
   feed(session: Session, args: Args, nowMs: number, addressWord = session.connection.remoteAddress): void {
     if (!this.isWatched) return
     const line = monitorLine(session.database, addressWord, args, nowMs)
@@ -49,7 +49,7 @@ export class Monitors {
     this.show(line, false)
   }
 
-  /** `isRemote`: the line comes from another node. */
+  /** Writes a line to the local monitors. `isRemote` means that it came from another node. */
   show(line: string, isRemote: boolean): void {
     for (const monitor of this.#sessions) {
       if (isRemote && monitor.isNodeScope) continue
@@ -60,8 +60,8 @@ export class Monitors {
 }
 
 /**
- * A node shows the requests of its own clients, whichever node runs them. But a node with an edge key could make up its lines, so
- * its requests are shown by the data node that runs them, with the id of the edge node as their address.
+ * A node reports its own clients' requests, wherever they run. A node with an edge key could forge lines, however, so
+ * its requests are reported by the data node that runs them, with the edge node's id as the address.
  */
 export function isShownHere({ isFromEdgeKey, isProxied }: Session): boolean {
   return !isProxied || isFromEdgeKey

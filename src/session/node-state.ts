@@ -1,6 +1,6 @@
 /**
- * Node state [Data + wiring]: the objects that all sessions of a node share, and its ports. `node/node.ts`
- * builds one; command rows reach it as `call.node`. Flags for the hot path are plain fields.
+ * The state shared by all sessions of a node, and the node's ports. `node/node.ts` builds it, and commands access it as
+ * `call.node`. Hot-path flags are plain fields.
  */
 
 import type { Args, ConnectionStats } from '../../resp/index.ts'
@@ -39,19 +39,19 @@ import type { Tracking } from './tracking.ts'
 import type { Waiters } from './waiters.ts'
 import type { Watches } from './watches.ts'
 
-/** All access of a node to the outside world. The real process implements these ports, and the simulator replaces them. */
+/** A node's only access to the outside world. The real process implements these ports, and the simulator replaces them. */
 export interface NodePorts extends Pick<Clock, 'wallMs'> {
   /** Microseconds of a monotonic clock. */
   monotonicUs(): number
   random32(): number
-  /** Like `random32`, but from an unpredictable source: for secrets. */
+  /** Like `random32`, but cryptographically secure. */
   secret32(): number
   /**
    * Calls `run` repeatedly until the node ends; `intervalMs` is read before each wait. Call the
    * returned function to restart the wait with a new interval.
    */
   every(intervalMs: () => number, run: () => void): () => void
-  /** Figures of the process for INFO: resident set, heap, CPU seconds, pid, run id, host facts. */
+  /** Process stats for INFO: resident set, heap, CPU time, pid and host details. */
   readProcess(): ProcessFigures
   /** Returns bytes as latin1, one character each. */
   readFile(path: string): string
@@ -61,9 +61,9 @@ export interface NodePorts extends Pick<Clock, 'wallMs'> {
   sleepMs(ms: number): void
   /** Runs a full garbage collection, then calls `done`, possibly synchronously. */
   collectGarbage(done: () => void): void
-  /** SHUTDOWN: ends the node. */
+  /** Stops the node (SHUTDOWN). */
   stop(reason: string): void
-  /** The node begins to leave its mesh, and will run on: its clients must go elsewhere. */
+  /** Called when the node starts leaving its mesh but keeps running. Its clients must move to other nodes. */
   onLeaving?(): void
   readonly lua: LuaPorts
   /** Called once, and only if tracing is on. */
@@ -86,17 +86,17 @@ export interface ProcessFigures {
   executable: string
 }
 
-/** The other nodes, as CONFIG sees them. */
+/** Propagates CONFIG changes to the other nodes. */
 export interface DirectivePeers {
-  /** CONFIG SET with a directive of the mesh: replies to the session, later if `mayWait`. */
+  /** Handles CONFIG SET for a mesh-wide directive and writes the reply, asynchronously if `mayWait`. */
   set(session: Session, pairs: readonly string[], isLocal: boolean, mayWait: boolean): void
   /** Called before CONFIG REWRITE. */
   onRewrite(): void
 }
 
-/** The other nodes, as ACL sees them. */
+/** Propagates ACL changes to the other nodes. */
 export interface UserPeers {
-  /** Calls `make` when a majority is in reach, and replies to the session: later if `mayWait`. */
+  /** Calls `make` if a majority is reachable and writes the reply, asynchronously if `mayWait`. */
   change(
     session: Session,
     make: (nowMs: number) => UsersChange,
@@ -105,16 +105,16 @@ export interface UserPeers {
   ): void
 }
 
-/** What a client has sent to log in. Texts have one character for each byte. */
+/** The credentials that a client sent, as latin1 strings. */
 export interface Credentials {
-  /** `default` if the client has named no user. */
+  /** `default` if the client did not specify a user. */
   readonly user: string
   readonly password: string
-  /** Of the client. */
+  /** The client's address. */
   readonly address: string
 }
 
-/** Decides about credentials that no user has. `done` gets the name of a user or nothing, once, and never within the call. */
+/** Checks credentials that match no ACL user. `done` is called once, never synchronously, with a user name or undefined. */
 export type AuthenticatorPort = (given: Credentials, done: (name: string | undefined) => void) => void
 
 export interface NodeState {
@@ -127,7 +127,7 @@ export interface NodeState {
   readonly users: Users
   /** Null on a node without a mesh. */
   userPeers: UserPeers | null
-  /** Of a program that embeds the node. */
+  /** Provided by an application that embeds the node. */
   authenticator: AuthenticatorPort | null
   /** Null where the node cannot open connections, as in the simulator. */
   transfers: KeyTransfers | null
@@ -145,13 +145,13 @@ export interface NodeState {
   readonly history: History
   readonly hotKeys: HotKeys
   readonly startedMs: number
-  /** The same moment on the monotonic clock. */
+  /** The start time on the monotonic clock. */
   readonly startedUs: number
   /** 40 hex characters, new at each start (INFO run_id). */
   readonly runId: string
   /** Counters of the listener's connections. */
   readonly connectionStats: ConnectionStats
-  /** Silent connections of the HTTP port: closed to make room, and refused for lack of room; null: the port is closed. */
+  /** HTTP connection limit counters: idle connections evicted, and new ones refused. Null if the port is closed. */
   httpPlaces: { readonly displaced: number; readonly refused: number } | null
   /** The number of HTTP responses by status. */
   httpResponses: ReadonlyMap<number, number>
@@ -163,7 +163,7 @@ export interface NodeState {
   readonly scripting: Scripting
   /** Holds back other work while a long script runs. */
   readonly pause: Pause
-  /** Null: tracing is off. */
+  /** Null if tracing is off. */
   readonly spans: Spans | null
   /** The mesh as commands see it; on a single node, a mesh of one. */
   mesh: MeshInterface
@@ -171,26 +171,26 @@ export interface NodeState {
   directivePeers: DirectivePeers | null
   /** Decides on which node a request runs; null on a single node. */
   router: RequestRouter | null
-  /** Null while no request could change whether the mesh spreads. */
+  /** Null while no request could affect the switch to sharded mode. */
   guard: RequestGuard | null
-  /** Null: the node is not part of a mesh. */
+  /** Null on a node without a mesh. */
   replicas: ReplicaCounter | null
   readonly requestLimits: RequestLimits
-  /** min-replicas-to-write; 0: off. */
+  /** min-replicas-to-write, or 0 if disabled. */
   replicasMin: number
   /** Passes published messages to subscribers on other nodes; null while there are no other nodes. */
   relay: MessageRelay | null
   /** Null while no other node is linked. */
   others: OtherNodes | null
-  /** 1 for each slot whose keys this node counts when a command covers all keys; null: every slot. */
+  /** Mask of the slots that this node includes in commands over all keys. Null means every slot. */
   servedSlots: Uint8Array | null
   /** Only on a node with TLS. */
   certificates?: Certificates
-  /** The actual port of the listener; 0: there is only the port with TLS. */
+  /** The port actually bound, or 0 if there is only a TLS port. */
   port: number
   /** The file that CONFIG REWRITE changes; empty when there is none. */
   configFile: string
-  /** Event classes of notify-keyspace-events; 0: off. */
+  /** The event classes enabled by notify-keyspace-events. */
   notifyFlags: number
   /** Until this monotonic time (ms), commands of other sessions wait (CLIENT PAUSE). */
   pausedUntilMs: number
@@ -199,11 +199,11 @@ export interface NodeState {
   pausesPeersFromMs: number
   isActiveExpireOn: boolean
   isShuttingDown: boolean
-  /** An operator wants this node to hand over its keys before it ends, also if it has a disk. */
+  /** An operator has requested that this node hand off its keys before stopping, even if it has a disk. */
   isDraining: boolean
-  /** Gets what a request has thrown outside of its own connection. Until the owner of the node sets it, it throws that again. */
+  /** Handles exceptions that a request throws outside its own connection. Rethrows by default. */
   onError: OnError
-  /** Runs a row for a session inside the running command (the queue of EXEC); a row must not block there. */
+  /** Runs a command nested in the current one (from the EXEC queue). The nested command must not block. */
   runRow: (session: Session, row: unknown, args: Args) => void
   notifyKeyspace(
     eventClass: number,

@@ -1,6 +1,6 @@
 /**
- * Own session [Rule]: a session without a client, for requests that the node runs itself: replayed
- * effects and the idle state of the executor. The caller discards the output.
+ * Creates a session without a client, used for replaying effects and as the executor's idle session. The caller
+ * discards its output.
  */
 import { ReplyWriter, SlabPool } from '../../resp/index.ts'
 import { Session, type SessionConnection } from './session.ts'

@@ -1,6 +1,5 @@
 /**
- * Protected mode [Rule]: without a password and without an explicitly chosen address, only clients
- * on this machine are accepted.
+ * Protected mode: while it is enabled and the default user has no password, only clients on this machine are accepted.
  */
 import { isOpen } from '../users/user.ts'
 import type { NodeState } from './node-state.ts'

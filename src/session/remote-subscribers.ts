@@ -1,6 +1,6 @@
 /**
- * Remote subscribers [Machine]: how many clients of other nodes have subscribed to each name, summed over those nodes. The
- * nodes report every change (routing/pubsub/subscriber-counts.ts), so no command has to ask them.
+ * Total subscriber counts on other nodes, per channel and pattern. Nodes push every change
+ * (routing/pubsub/subscriber-counts.ts), so commands never have to query them.
  */
 import { matchesGlob } from '../config/glob.ts'
 import type { Kind } from './session.ts'
@@ -11,7 +11,7 @@ interface Subscribed {
 }
 
 export class RemoteSubscribers {
-  /** Some subscriptions did not fit into the limit, so any channel may have subscribers. */
+  /** Some counts were dropped because of the memory limit, so any channel may have subscribers. */
   isPartial = false
   readonly byName: Readonly<Record<Kind, Map<string, Subscribed>>> = {
     channel: new Map(),
@@ -19,7 +19,7 @@ export class RemoteSubscribers {
     shard: new Map(),
   }
 
-  /** False: no message can reach a subscriber at another node. */
+  /** Whether a message could reach a subscriber on another node. */
   get hasListeners(): boolean {
     return this.byName.channel.size !== 0 || this.byName.pattern.size !== 0 || this.isPartial
   }

@@ -1,6 +1,6 @@
 /**
- * Reply placeholder [Machine]: reserves the place of a client's reply while the reply is being gathered. `hold` stops the
- * client's next requests until then, where they must not overtake this one.
+ * Reserves a position in a client's output for a reply that is produced asynchronously. `hold` also pauses the client
+ * until then, for cases where later requests must not overtake this one.
  */
 import { assertionFailed } from '../assertion.ts'
 import type { Session } from './session.ts'
@@ -22,17 +22,18 @@ export class ReplyPlaceholder {
     this.#place = session.connection.reserveReply()
   }
 
-  /** No further request of this client runs before the reply is there. */
+  /** Blocks further requests from this client until the reply is filled in. */
   hold(): void {
     if (this.#isHolding || this.#isFilled) return
-    // Too late: a later request has arrived. It may be parked, and `fill` would let the next one take its place.
+    // A later request has already arrived. It may be parked, and unblocking in `fill` would let the next one displace
+    // it.
     if (this.#session.requestCount !== this.#request) return
     this.#isHolding = true
     this.#session.isBlocked = true
     this.#session.connection.block()
   }
 
-  /** `reply`: in one buffer, or in pieces. */
+  /** `reply` is one buffer or a list of chunks. */
   fill(reply: Buffer | readonly Buffer[]): void {
     if (this.#isFilled) assertionFailed('Each request gets one reply.', { place: this.#place })
     this.#isFilled = true

@@ -1,9 +1,10 @@
 /**
- * Reply tally [Machine]: the statistics of one client's requests that other nodes run. They count at the node of the client, as
- * with one Redis. Dispatch counts the call; its time and its error are counted here, when the reply fills its place.
+ * Records command statistics for a client's forwarded requests. They are counted on the client's node, as with a single
+ * Redis server. Dispatch counts the call; its duration and any error are recorded here when the reply fills its
+ * placeholder.
  *
- * The time runs until the reply is here. One request at a time is timed. Those that are under way with it get the last time
- * that was measured, so a pipeline costs two readings of the clock. As in Redis, the wait of a blocked client does not count.
+ * The duration runs until the reply arrives. Only one request is timed at a time, and others in flight are assigned the
+ * last measured duration, so a pipeline costs two clock reads. As in Redis, time spent blocked is not counted.
  */
 import { type Connection, replyEnd } from '../../resp/index.ts'
 import type { NodeState } from './node-state.ts'
@@ -18,13 +19,13 @@ export class ReplyTally {
   readonly #node: NodeState
   readonly #session: Session
   readonly #connection: Connection
-  /** Place p uses index p & (length - 1): the number of its command, or -1. */
+  /** Ring buffer of command numbers (or -1), indexed by placeholder & (length - 1). */
   #commands = new Int32Array(PLACES_MIN).fill(-1)
-  /** By the place of an EXEC: its queue. */
+  /** The queued commands of each pending EXEC, by placeholder. */
   #queues: Map<number, readonly QueuedRow[]> | null = null
   #timedPlace = -1
   #startUs = 0
-  /** A whole number: V8 would allocate a fraction for each reply. */
+  /** Rounded to an integer, because V8 would allocate a heap number per reply for a fractional value. */
   #lastUs = 0
 
   constructor(node: NodeState, session: Session, connection: Connection) {
@@ -33,7 +34,7 @@ export class ReplyTally {
     this.#connection = connection
   }
 
-  /** `isForReply`: the place gets a reply, and does not only hold back one that is written already. */
+  /** `isForReply` is false if the placeholder only holds back a reply that is already written. */
   onReserved(place: number, isForReply: boolean): void {
     if (this.#connection.pending.count > this.#commands.length) this.#grow(place)
     const { routedCommand, transaction } = this.#session
@@ -46,7 +47,7 @@ export class ReplyTally {
     this.#startUs = this.#node.ports.monotonicUs()
   }
 
-  /** The reply begins at `start`. Of a reply in pieces, these are the bytes of the first one. */
+  /** For a chunked reply, the bytes are those of the first chunk. */
   onFilled(place: number, bytes: Buffer, start: number, end: number): void {
     const command = this.#commands[place & (this.#commands.length - 1)]!
     if (command === -1) return
@@ -65,13 +66,13 @@ export class ReplyTally {
     if (hasRun) this.#countQueue(queue, bytes.subarray(start, end))
   }
 
-  /** Replies of this node were not confirmed by the other owners. */
+  /** Called when local replies are replaced because they did not reach a quorum. */
   onReplaced(replies: readonly Buffer[]): void {
     for (const reply of replies)
       if (reply[0] === MINUS) this.#node.statistics.countErrorReply(reply, 0, reply.length)
   }
 
-  /** Commands that do not travel have run at this node, and are counted already. */
+  /** Skips commands that were not forwarded, which ran locally and are already counted. */
   #countQueue(queue: readonly QueuedRow[], reply: Buffer): void {
     const { statistics } = this.#node
     for (const { number, travels } of queue) {
@@ -87,7 +88,7 @@ export class ReplyTally {
         at = replyEnd(reply, at)
       }
     } catch {
-      // The rest of a long reply is in other pieces.
+      // The rest of a large reply is in later chunks.
     }
   }
 

@@ -1,4 +1,6 @@
-/** Request fields [Rule]: the fields that connect a log line with its request: the command, and the trace id if there is one. */
+/**
+ * Log fields that correlate a line with its request: the command, and the trace id if there is one.
+ */
 import type { LogFields } from '../log/log.ts'
 import { traceIdOf } from '../tracing/traceparent.ts'
 import type { Session } from './session.ts'

@@ -1,22 +1,22 @@
 /**
- * The limits of one request, in bytes. They follow the memory of the node unless the operator sets them (node/settings.ts), and
- * commands/request-budget.ts enforces them.
+ * Per-request limits in bytes. They are derived from the node's memory unless the operator sets them
+ * (node/settings.ts), and are enforced by commands/request-budget.ts.
  */
 import type { Config } from '../config/index.ts'
 import { carriedBytesMax } from '../transport/frame.ts'
 
-/** The highest `collection-size-limit`: a collection travels to another node in one frame. */
+/** Upper bound for `collection-size-limit`, because a collection is sent to other nodes in one frame. */
 export const COLLECTION_BYTES_MAX = 600 * 2 ** 20
 const REDIS_BULK_BYTES_MAX = 512 * 2 ** 20
-/** More than DUMP adds to a string or a JSON document. */
+/** Upper bound on what DUMP adds to a string or JSON document. */
 const DUMP_OVERHEAD_BYTES = 64
 
 export interface RequestLimits {
-  /** `proto-max-bulk-len`, and at most what fits into a frame: a node that is alone may get peers at any time. */
+  /** `proto-max-bulk-len`, capped at the frame size because a standalone node may gain peers at any time. */
   stringBytesMax: number
   /** `collection-size-limit`. */
   collectionBytesMax: number
-  /** `request-memory-limit`; Infinity: no limit. */
+  /** `request-memory-limit`, or Infinity if unlimited. */
   memoryBytesMax: number
 }
 
@@ -39,8 +39,8 @@ export function replayLimits(): RequestLimits {
 }
 
 /**
- * How far the payload of RESTORE may exceed `proto-max-bulk-len`, so that the dump of the longest string fits. Only a limit that
- * follows the memory has this allowance: any other is exact, as in Redis.
+ * How far a RESTORE payload may exceed `proto-max-bulk-len`, so that the dump of the longest string fits. This applies
+ * only if the limit was derived from the node's memory. Any other limit is exact, as in Redis.
  */
 export function dumpAllowanceBytes(config: Config): number {
   const isDerived =

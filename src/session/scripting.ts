@@ -1,4 +1,7 @@
-/** Scripting [Data]: what all sessions of a node share about scripts: the sources, the script that runs long, the other nodes. */
+/**
+ * Scripting state shared by all sessions of a node: script sources, the current long-running script, and the interface
+ * to peers.
+ */
 import type { Args } from '../../resp/index.ts'
 import type { ScriptLimits } from '../lua/redis/host.ts'
 import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
@@ -13,11 +16,11 @@ export interface Scripting {
   readonly libraries: FunctionLibraries
   readonly refused: RefusedScripts
   readonly limits: ScriptLimits
-  /** `busy-reply-threshold`; Infinity: no limit. */
+  /** `busy-reply-threshold`, or Infinity if unlimited. */
   busyAfterMs: number
-  /** Memory was full when the present request arrived. */
+  /** Whether memory was full when the current request arrived. */
   isMemoryFull: boolean
-  /** The script that runs in the thread. */
+  /** The script running on the worker thread. */
   long: RunningScript | null
   /** Null on a node without a mesh. */
   peers: ScriptPeers | null
@@ -29,40 +32,43 @@ export interface RunningScript {
   readonly script: Script
   readonly args: Args
   readonly elapsedMs: number
-  /** True: other clients get `busyError`. False: they wait. */
+  /** Whether other clients get `busyError` instead of waiting. */
   readonly isBusy: boolean
   readonly busyError: string
-  /** It has written and has to end, but is not rolled back yet. */
+  /** The script has written and must be aborted, but has not been rolled back yet. */
   readonly isOverdue: boolean
   /** Set by dispatch. Called when the script has ended; `writeReply` writes its reply to the session. */
   resume: (writeReply: () => void) => void
-  /** False: the script has written, and runs on. */
+  /** Returns false if the script has written, in which case it keeps running. */
   tryKill(): boolean
 }
 
-/** A reply that is written already, from `start` on, but must wait for other nodes. */
+/** A reply that has been written at offset `start` but must wait for other nodes. */
 export interface PendingReply {
   readonly session: Session
   readonly start: number
 }
 
-/** Takes back the writes of the running request (replication/atomic/script-rollback.ts). `after`: the last version before it. */
+/**
+ * Rolls back the current request's writes (replication/atomic/script-rollback.ts). `after` is the last version before
+ * the request.
+ */
 export interface Rollback {
-  /** The effects that wait for the end of the request take more memory than a node or a frame has for them. */
+  /** The request's buffered effects exceed the memory budget or the frame size limit. */
   readonly hasTooManyEffects: boolean
   /** Enough owners have replied to `queryOwners` that they hold the keys. */
   readonly areKeysHeld: boolean
   queryOwners(after: number): void
   areOwnersUpToDate(after: number): boolean
-  /** Only if `areKeysHeld` and nothing was written since the question, or if `areOwnersUpToDate`. */
+  /** Requires either `areKeysHeld` with no writes since the query, or `areOwnersUpToDate`. */
   run(after: number): void
 }
 
 export interface ScriptPeers {
   readonly rollback: Rollback
-  /** All nodes refuse this script for a while. */
+  /** Makes all nodes temporarily refuse this script. */
   refuse(script: Script): void
-  /** The error if a change of the libraries could not reach a majority of the nodes. */
+  /** Returns an error if a library change could not reach a majority of the nodes. */
   refusesLibraryChange(): string | undefined
   /** Sends changes of this node to all peers. */
   share(catalog: Catalog, entries: readonly CatalogEntry[], reply: PendingReply | null): void

@@ -1,6 +1,6 @@
 /**
- * Secret arguments [Rule]: which arguments of a request are passwords. MONITOR and SLOWLOG show
- * '(redacted)' in their place, as Redis does.
+ * Identifies the request arguments that are passwords. MONITOR and SLOWLOG replace them with '(redacted)', as Redis
+ * does.
  */
 import type { Args } from '../../resp/index.ts'
 import { findDirective } from '../config/directives.ts'

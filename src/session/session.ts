@@ -1,6 +1,6 @@
 /**
- * Session [Data]: the state of one client's conversation. Command rows change it; dispatch reads
- * it. `writer` takes the replies, and `connection` controls the client's socket.
+ * Per-client state, modified by commands and read by dispatch. Replies are written to `writer`, and `connection`
+ * controls the client's socket.
  */
 
 import type { Args, ReplyWriter } from '../../resp/index.ts'
@@ -10,39 +10,49 @@ import { TRUSTED, type User } from '../users/user.ts'
 import type { Level } from './consistency-level.ts'
 import type { Transaction } from './transaction.ts'
 
-/** What command rows can do with the connection of a session. */
+/** The operations that commands can perform on a session's connection. */
 export interface SessionConnection {
   /** Stops parsing this client's requests until `unblock` (blocking commands, CLIENT PAUSE). */
   block(): void
   unblock(): void
   /**
-   * Reads nothing more from this client until `release` was called as often: its long replies or requests are still under way.
+   * Stops reading from this client until each call has been matched by a `release`. Used for backpressure and request
+   * ordering.
    */
   hold(): void
   release(): void
   /** Output was written outside this client's own request: flush it at the end of the turn. */
   markDirty(): void
-  /** Reserves the place of a reply: one that is not known yet, or one written from `length` on. Later replies wait behind it. */
+  /**
+   * Reserves a placeholder for a reply that is not known yet, or in front of one written at offset `length`. Later
+   * replies wait behind it.
+   */
   reserveReply(length?: number): number
-  /** Distance between a reserved place and the reply that was written from `length` on. */
+  /** Returns the distance from a placeholder to the reply written at offset `length`. */
   distanceFrom(place: number, length: number): number
-  /** Fills a reserved place with its reply; empty if the place only held back later replies. */
+  /** Fills a placeholder. `reply` is empty if the placeholder only held back later replies. */
   fillReply(place: number, reply: Buffer): void
-  /** The same for a reply that is bytes[start, end). */
+  /** Like `fillReply`, for bytes[start, end). */
   fillSpan(place: number, bytes: Buffer, start: number, end: number): void
-  /** The same for bytes that are valid during the call only. False: nothing was done, and the reply needs bytes of its own. */
+  /**
+   * Like `fillSpan`, for bytes that are valid only during the call. Returns false and does nothing if the reply must be
+   * copied.
+   */
   sendSpan?(place: number, bytes: Buffer, start: number, end: number): boolean
-  /** The same for a long reply in several pieces. */
+  /** Like `fillReply`, for a large reply in several chunks. */
   fillPieces(place: number, pieces: readonly Buffer[]): void
-  /** A reply to this client's own request is half written. Send messages by `sendShared`, or they would split the reply. */
+  /**
+   * True while a reply to this client is partially written. Messages must then go through `sendShared`, or they would
+   * split the reply.
+   */
   readonly isAnswering: boolean
   /** Sends output that several clients share, after everything written so far. Long output is not copied. */
   sendShared(output: Buffer): void
-  /** Replaces replies that wait behind a reserved place, given by their distances from it in ascending order. */
+  /** Replaces replies held behind a placeholder, identified by their distances from it in ascending order. */
   replaceReplies(place: number, distances: readonly number[], replies: readonly Buffer[]): void
   closeAfterFlush(): void
   destroy(reason: string): void
-  /** The client receives messages it did not request: use the output limits for subscribers, and no idle timeout. */
+  /** Marks the client as receiving push messages, which applies the pubsub output limits and disables the idle timeout. */
   listens(isListening: boolean): void
   /** The part of `queuedBytes` that waits only for the client to read. */
   readonly unsentBytes: number
@@ -58,24 +68,24 @@ export interface SessionConnection {
   readonly certificateName: string
 }
 
-/** Follows the requests of a session while tracing is on. */
+/** Traces a session's requests. */
 export interface SessionTracer {
-  /** Of the request that runs or waits; null: it is not sampled. */
+  /** The current request's span, or null if it is not sampled. */
   readonly span: Span | null
   beforeRequest(session: Session, args: Args): void
   afterRequest?(hasThrown: boolean): void
   onClose?(): void
 }
 
-/** Endpoint in a MOVING notice: an address, a hostname if there is one, or none: the client knows where to go. */
+/** The endpoint to send in a MOVING notification: an address, a hostname if available, or none (the client chooses). */
 export type MovingEndpoint = 'address' | 'name' | 'nothing'
 
 export type ReplyMode = 'on' | 'off' | 'skip-next' | 'skip'
 
 export class Session {
-  /** Its number at this node. */
+  /** Node-local id. */
   readonly id: number
-  /** What CLIENT ID replies: no client of another node has it. */
+  /** The id returned by CLIENT ID, unique across the mesh. */
   publicId: number
   readonly writer: ReplyWriter
   readonly connection: SessionConnection
@@ -93,58 +103,61 @@ export class Session {
   replyMode: ReplyMode = 'on'
   /** Requests so far: a command may run again only if no later request has arrived. */
   requestCount = 0
-  /** Where the reply to the present request begins in `writer`. */
+  /** Offset in `writer` of the current request's reply. */
   replyStart = 0
   isBlocked = false
   isMonitor = false
   isNoEvict = false
   isNoTouch = false
-  /** After the notice of a leaving node, a blocking command of this client ends with -UNBLOCKED. */
+  /** Whether a blocking command should fail with -UNBLOCKED once the client has been notified that this node is leaving. */
   wantsUnblock = false
-  /** CLIENT MAINT_NOTIFICATIONS: the endpoint to announce when this node leaves; undefined: no notice. */
+  /** The endpoint to announce when this node leaves (CLIENT MAINT_NOTIFICATIONS). Undefined disables the notification. */
   movingEndpoint: MovingEndpoint | undefined = undefined
-  /** REPLCONF RDB-ONLY: after SYNC the client expects the file, and no writes behind it. */
+  /** Set by REPLCONF RDB-ONLY: SYNC sends only the snapshot, without a replication stream. */
   wantsSnapshot = false
-  /** READONLY: this node may answer reads from its replicas, see `acceptsStaleReads`. */
+  /** Set by READONLY: this node may serve reads as a replica. See `acceptsStaleReads`. */
   isReadonly = false
   /** Requests forwarded by another node for its client: run here or refused, never forwarded again. */
   isProxied = false
   /** Forwarded by a node that has only an edge key. */
   isFromEdgeKey = false
-  /** For a forwarded request: the number by which its coordinator knows the client; 0: none. */
+  /** For a forwarded request, the client's number on its coordinator. Otherwise 0. */
   clientNumber = 0
-  /** The number of the command while the router decides where it runs; else -1. */
+  /** The command number while the request is being routed, otherwise -1. */
   routedCommand = -1
   /** MESH SCOPE NODE: the client observes and administers this node only, not the whole mesh. */
   isNodeScope = false
-  /** The present request may have ended another primary: it runs only if it is known to cost little. */
+  /** The current request may have crashed another primary, so it runs only if it is known to be cheap. */
   hasFailedOver = false
-  /** The present request has not run, and its error tells the coordinator to send it again (routing/forwarding/signals.ts). */
+  /**
+   * The current request has not run, and its error is a signal for the coordinator to retry
+   * (routing/forwarding/signals.ts).
+   */
   isSignalling = false
-  /** How many owners must have a write before its reply, and are asked before the reply to a read. */
+  /** How many owners must acknowledge a write, or be consulted for a read, before the reply is sent. */
   writeLevel: Level = 'quorum'
   readLevel: Level = 'one'
-  /** The configuration and the policy can only raise the read level above this one. REST sets it. */
+  /** Lower bound for the read level chosen by the configuration or policy. Set by the REST API. */
   readLevelMin: Level = 'one'
   /** The client speaks HTTP: it cannot follow -MOVED, and its token may not allow all commands. */
   isHttp = false
   /** The client has set its levels itself (MESH CONSISTENCY): the policy does not change them. */
   hasOwnLevels = false
   isClosing = false
-  /** For the session in which the commands of a script run: the client of that script. */
+  /** In the session that runs a script's commands, the client that called the script. */
   caller: Session | null = null
   /**
-   * A script of the present request may move to a thread. False if the request was resumed in the middle of other work, such as
-   * slot recovery: that work would go on with half of the script's writes in the store.
+   * Whether the current request's script may move to a worker thread. False if the request was resumed in the middle of
+   * other work such as slot recovery, which would continue and see the script's partial writes.
    */
   maySuspend = false
   /** Open MULTI, or null. */
   transaction: Transaction | null = null
   watches: WatchList | null = null
   subscriptions: Subscriptions | null = null
-  /** CLIENT TRACKING; null: it is off. */
+  /** CLIENT TRACKING state, or null if it is off. */
   tracker: Tracker | null = null
-  /** The invalidation messages among its unread output take at most so many bytes. */
+  /** Upper bound on the size of the invalidation messages in the unread output. */
   invalidationBytes = 0
   /** MESH TRACE: the parent of the spans of the following requests. */
   traceparent: Traceparent | null = null
@@ -181,16 +194,16 @@ export class Subscriptions {
   }
 }
 
-/** What a client has chosen with CLIENT TRACKING. tracking.ts holds its keys. */
+/** A client's CLIENT TRACKING options. The tracked keys are in tracking.ts. */
 export class Tracker {
   mode: 'all' | 'optin' | 'optout' = 'all'
-  /** CLIENT CACHING has made an exception of the next request. */
+  /** Set by CLIENT CACHING to opt the next request in or out. */
   isOpted = false
   /** NOLOOP. */
   skipsOwn = false
-  /** Not empty with BCAST. */
+  /** Non-empty in BCAST mode. */
   readonly prefixes = new Set<string>()
-  /** The public id of the client that gets the messages (0: this one), and its node if that is another one. */
+  /** The public id of the REDIRECT target (0 if none), and its node if it is remote. */
   redirectId = 0
   redirectPeerId: string | undefined
   isRedirectBroken = false
@@ -220,13 +233,16 @@ export class WatchList {
   isTouched = false
 }
 
-/** Replies with an error. The result tells the caller of a router not to run the request. */
+/** Writes an error reply. Returns false, the router's result for "do not run". */
 export function refuse(session: Session, error: string): false {
   session.writer.error(error)
   return false
 }
 
-/** May a replica answer the current read from its own copy? A read level above ONE wins over READONLY: only the primary can meet it. */
+/**
+ * Whether a replica may serve the current read from its own copy. A read level above ONE overrides READONLY, because
+ * only the primary can satisfy it.
+ */
 export function acceptsStaleReads(session: Session): boolean {
   return session.isReadonly && session.readLevel === 'one'
 }

@@ -1,8 +1,8 @@
 /**
- * Slow log [Machine]: the latest requests that took longer than a threshold, shortened for display,
- * as SLOWLOG GET shows them. Entry ids keep rising as long as the node runs, even after a reset.
+ * Implements SLOWLOG: keeps the latest requests that exceeded a time threshold, truncated for display and with
+ * passwords redacted. Entry ids keep increasing for the node's lifetime, even across resets.
  *
- * The common case, a request below the threshold, costs two comparisons. Passwords are redacted.
+ * The common case, a request below the threshold, costs two comparisons.
  */
 import type { Args } from '../../resp/index.ts'
 import { isSecretArgument, REDACTED } from './secret-arguments.ts'
@@ -12,27 +12,27 @@ const WORDS_MAX = 32
 const WORD_BYTES_MAX = 128
 /** Below this threshold, even cheap commands must be timed one by one; normally they are not. */
 const CHEAP_US = 1000
-/** As Redis writes the address of a client that it cannot find out. */
+/** What Redis shows when it cannot determine a client's address. */
 const UNKNOWN_ADDRESS = '?:0'
 
 export interface SlowLogEntry {
   readonly id: number
-  /** Its id among the entries of all nodes: about its time in microseconds. */
+  /** Mesh-wide entry id, approximately its timestamp in microseconds. */
   readonly meshId: number
   readonly unixSeconds: number
   readonly elapsedUs: number
-  /** latin1: one character a byte. */
+  /** The arguments as latin1 strings. */
   readonly words: readonly string[]
-  /** For a forwarded request these are filled in when its coordinator has named the client. */
+  /** For a forwarded request, these are filled in once the coordinator has identified the client. */
   address: string
   clientName: string
 }
 
 export class SlowLog {
-  /** Negative: log nothing; 0: log everything. */
+  /** A negative value disables the log, and 0 logs everything. */
   thresholdUs = 10_000
   entriesMax = 128
-  /** Below 1000, and different at most nodes: it keeps apart the ids of entries of the same millisecond. */
+  /** Per-node offset below 1000, which makes id collisions between nodes within the same millisecond unlikely. */
   offsetUs = 0
   #meshId = 0
   readonly #entries = new Map<number, SlowLogEntry>()
@@ -48,7 +48,7 @@ export class SlowLog {
     return this.thresholdUs >= 0 && this.thresholdUs < CHEAP_US
   }
 
-  /** Returns the new entry, if there is one. */
+  /** Logs the request if it reached the threshold, and returns the new entry. */
   consider(elapsedUs: number, session: Session, args: Args, nowMs: number): SlowLogEntry | undefined {
     if (this.thresholdUs < 0 || elapsedUs < this.thresholdUs) return undefined
     const id = this.#nextId++

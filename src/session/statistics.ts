@@ -1,16 +1,19 @@
 /**
- * Statistics [Machine]: counters for INFO, LATENCY and metrics, in typed arrays by command number, so that the hot path
- * only adds numbers. Cheap commands are timed in runs: consecutive calls of one command share one pair of clock readings.
+ * Counters for INFO, LATENCY and metrics. They are typed arrays indexed by command number, so the hot path only does
+ * additions. Cheap commands are timed in batches: consecutive calls of one command share a pair of clock reads.
  */
 import { AnswerTimes } from './answer-times.ts'
 import { type HistogramStep, LatencyBuckets } from './latency-buckets.ts'
 
 /** Below this rate, requests come from operators and monitoring only. */
 const SERVING_PER_SECOND_MIN = 100
-/** The rate also falls when clients wait for a change of owners. Background work must not take that for their absence. */
+/**
+ * Grace period. The rate also drops while clients wait for an ownership change, which background work must not mistake
+ * for idleness.
+ */
 const SERVING_MS = 5000
 
-/** The first calls of a command are slow, and no base for an estimate. After them, one call in sixteen is timed. */
+/** The first calls of a command are slow and would skew the estimate. After these, one call in 16 is timed. */
 const TIMED_CALLS_MIN = 100
 const SAMPLE_MASK = 15
 /** A command that took longer is timed again at its next call. */
@@ -29,9 +32,9 @@ export class Statistics {
   readonly #untimed: Uint8Array
   /** How long clients have waited for replies, other nodes included. */
   readonly answers = new AnswerTimes()
-  /** Errors by code (first word) for INFO errorstats; limited to 128 codes, as clients could add new ones without end. */
+  /** Error counts by code for INFO errorstats. Limited to 128 codes, because clients can generate arbitrary ones. */
   readonly errors = new Map<string, number>()
-  /** The commands that have run at this node, for any client. All other figures are those of its own clients. */
+  /** Commands executed on this node, including forwarded ones. All other stats cover only this node's own clients. */
   commandsProcessed = 0
   errorReplies = 0
   peakUsedBytes = 0
@@ -69,13 +72,16 @@ export class Statistics {
     this.#latency.add(command, count, microseconds / count)
   }
 
-  /** The time of a call that another node has run. */
+  /** Records the duration of a call that ran on another node. */
   addTime(command: number, microseconds: number): void {
     this.microseconds[command]! += microseconds
     this.#latency.add(command, 1, microseconds)
   }
 
-  /** Counts a call that is not timed, with the last duration of its command. False: this call is to be timed instead. */
+  /**
+   * Counts a call without timing it, using the command's last duration. Returns false if this call must be timed
+   * instead.
+   */
   tryEstimate(command: number): boolean {
     if (this.#lastUs[command]! > ESTIMATED_US_MAX) return false
     if (this.calls[command]! < TIMED_CALLS_MIN || (++this.#untimed[command]! & SAMPLE_MASK) === 0)
@@ -107,12 +113,15 @@ export class Statistics {
     else if (this.errors.size < 128) this.errors.set(code, 1)
   }
 
-  /** Upper bound in microseconds for the given share (0..1) of a command's calls; slightly above the exact value. */
+  /**
+   * Returns an upper bound in microseconds for the quantile (0..1) of a command's calls, slightly above the exact
+   * value.
+   */
   percentileUs(command: number, share: number): number {
     return this.#latency.percentileUs(command, share)
   }
 
-  /** Cumulative histogram of a command in steps of doubled time; steps without calls are left out. */
+  /** Returns a command's cumulative histogram in power-of-two steps, omitting empty steps. */
   histogram(command: number): HistogramStep[] {
     return this.#latency.histogram(command)
   }
@@ -121,7 +130,7 @@ export class Statistics {
     if (usedBytes > this.peakUsedBytes) this.peakUsedBytes = usedBytes
   }
 
-  /** Call about ten times a second: refreshes the per-second figures. */
+  /** Refreshes the per-second rates. Call about ten times a second. */
   sample(nowMs: number, bytesIn: number, bytesOut: number): void {
     const elapsedMs = nowMs - this.#sampledMs
     if (elapsedMs < 900) return

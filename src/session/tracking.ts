@@ -1,15 +1,18 @@
 /**
- * Tracking [Machine]: CLIENT TRACKING at the node of the client: who may have cached which key, and the messages that invalidate it.
+ * Implements CLIENT TRACKING on the client's node: records which clients may have cached which keys, and sends
+ * invalidation messages.
  *
- * THE RULE. A key is noted when its read runs here, or leaves for another node. Each later change of the key reaches this node: from
- * its own store, or from the primary (mesh/changed-keys.ts). A message leaves after the turn, behind all replies that are due by
- * then. So it never overtakes the value that it is about. Whenever a change may have been missed, all keys are invalidated.
- * A message too many costs one read. A message too few leaves a wrong value in a cache for ever.
+ * A key is recorded when its read runs locally or is forwarded. Every later change to the key reaches this node, either
+ * from its own store or from the primary (mesh/changed-keys.ts). Invalidations are sent after the turn, behind all
+ * replies pending at that point, so they never overtake the value they invalidate. Whenever a change may have been
+ * missed, all keys are invalidated: a spurious invalidation costs one read, but a missing one leaves a stale value
+ * cached forever.
  *
- * EXAMPLE. The primary runs SET k, and then the GET k of our client. The name k arrives while the GET is still under way, and uses
- * up the note. The message follows the reply, so the client drops the value, which was new. It reads k again, and makes a new note.
+ * Example: the primary runs SET k and then our client's GET k. The change notification arrives while the GET is still
+ * in flight, and consumes the tracking entry. The invalidation follows the reply, so the client drops a value that was
+ * in fact current. It reads k again, which creates a new entry.
  *
- * As in Redis, a name stands for that key in all databases.
+ * As in Redis, keys are tracked by name across all databases.
  */
 
 import { QueueMap } from '../scheduling/queue-map.ts'
@@ -19,51 +22,54 @@ import type { Channels } from './channels.ts'
 import type { Clients } from './clients.ts'
 import { type Session, Tracker } from './session.ts'
 
-/** The other nodes, as tracking sees them. */
+/** The interface from tracking to the other nodes. */
 export interface TrackingPeers {
-  /** A key of which this node is the primary has changed. */
+  /** Reports a change to a key whose primary is this node. */
   onChanged(key: Buffer, start: number, end: number, writer: Session | null): void
-  /** Keys have changed without their names. */
+  /** Reports that an unknown set of keys has changed. */
   onGap(): void
-  /** Calls `done` when the primaries send their changes, or have had their time; perhaps within the call. */
+  /** Calls `done`, possibly synchronously, once the primaries have acknowledged the subscription or timed out. */
   subscribe(done: () => void): void
-  /** Calls `done` when the changes that the primaries have made so far are known here; perhaps within the call. */
+  /** Calls `done`, possibly synchronously, once all changes that the primaries have made so far have arrived. */
   catchUp(done: () => void): void
-  /** Calls `done` with the node that has this client, if one has. */
+  /** Calls `done` with the node that the client is connected to, if any. */
   findClient(publicId: number, done: (peerId: string | undefined) => void): void
   /** Sends the messages for a client of another node. */
   redirect(session: Session, messages: readonly Invalidation[]): void
 }
 
-/** The names of keys; null: all keys. */
+/** Key names, or null for all keys. */
 export type Invalidation = readonly string[] | null
 
-/** Beside tracking-table-max-keys, because names may be long, and many clients may read each. */
+/** Applies in addition to tracking-table-max-keys, because names can be long and each can have many readers. */
 const TABLE_BYTES_MAX = 128 * 2 ** 20
-/** A client that has left so many bytes of messages unread is disconnected. It then drops its cache. */
+/** A client with more unread invalidation bytes than this is disconnected, which makes it drop its cache. */
 export const UNREAD_BYTES_MAX = 32 * 2 ** 20
 const KEY_BYTES = 80
 const READER_BYTES = 40
 const MESSAGE_HEAD = '$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n'
 
 export class Tracking {
-  /** Changes are wanted here, by a client or by another node. */
+  /** Whether a local client or another node is tracking changes. */
   isOn = false
   keysMax = 0
   bytesMax = TABLE_BYTES_MAX
-  /** The client whose command runs. */
+  /** The client whose command is running. */
   writer: Session | null = null
   peers: TrackingPeers | null = null
   readerCount = 0
   readonly sessions = new Set<Session>()
-  /** The ids of the clients that have read a key, the oldest key first. Those that have gone stay until the key changes. */
+  /**
+   * The ids of the clients that have read each key, oldest key first. Disconnected clients remain until the key
+   * changes.
+   */
   readonly keys = new QueueMap<string, number | Set<number>>()
   /** For BCAST: the sessions of each prefix. */
   readonly prefixes = new Map<string, Set<Session>>()
   #prefixLengths: number[] = []
   #bytes = 0
   #hasSubscribers = false
-  /** What waits for the end of the turn. A broadcast has the last writer of each name. */
+  /** Invalidations queued until the end of the turn. Broadcasts also record each key's writer, for NOLOOP. */
   readonly #pending = new Map<Session, Invalidation[]>()
   readonly #broadcasts = new Map<string, Map<string, Session | null>>()
   #invalidatesAll = false
@@ -77,7 +83,7 @@ export class Tracking {
     this.#channels = channels
   }
 
-  /** Returns the tracker of the session, which is new if it had none. */
+  /** Enables tracking for the session and returns its tracker, creating one if needed. */
   begin(session: Session, prefixes: readonly string[]): Tracker {
     const tracker = (session.tracker ??= new Tracker())
     this.sessions.add(session)
@@ -102,7 +108,7 @@ export class Tracking {
     this.#onSessions(tracker.prefixes.size > 0)
   }
 
-  /** Other nodes have begun or ceased to ask for the changes of this one. */
+  /** Sets whether other nodes are subscribed to this node's changes. */
   setSubscribed(hasSubscribers: boolean): void {
     this.#hasSubscribers = hasSubscribers
     this.#onSessions(false)
@@ -121,7 +127,10 @@ export class Tracking {
       this.#invalidate(this.keys.nextToEvict(), null, false)
   }
 
-  /** A write of this client leaves for another node. The name would come back after the reply, and until then it would read its cache. */
+  /**
+   * Invalidates a key for the client that is forwarding a write to it. The primary's notification would arrive after
+   * the reply, and until then the client would read a stale cached value.
+   */
   onForwardedWrite(session: Session, name: string): void {
     const known = this.keys.get(name)
     const isReader = known === session.id || (typeof known === 'object' && known.has(session.id))
@@ -133,7 +142,10 @@ export class Tracking {
     this.#queue(session, [name])
   }
 
-  /** An entry of which this node is the primary was changed or removed. `isByClient`: by the running command. */
+  /**
+   * Called when an entry whose primary is this node is changed or removed. `isByClient` means that the running command
+   * did it.
+   */
   onEntryChanged(ref: number, isByClient: boolean): void {
     const { entries } = this.#space
     const [key, start] = [entries.keyBuffer(ref), entries.keyStart(ref)]
@@ -157,7 +169,7 @@ export class Tracking {
     }
   }
 
-  /** Keys of this node have changed without their names: by a flush, or because their primary has changed. */
+  /** Called when an unknown set of keys has changed, due to a flush or a change of primary. */
   onGap(): void {
     this.invalidateAll()
     this.peers?.onGap()
@@ -168,7 +180,7 @@ export class Tracking {
     this.#forgetKeys()
   }
 
-  /** Sends what waits. Never call it while a command runs. */
+  /** Sends the queued invalidations. Must not be called while a command is running. */
   flush(): void {
     this.writer = null
     if (this.#invalidatesAll) for (const session of this.sessions) this.#queue(session, null)
@@ -187,7 +199,7 @@ export class Tracking {
     }
   }
 
-  /** False: this node has no such client. */
+  /** Returns false if this node has no such client. */
   sendRedirected(publicId: number, messages: readonly Invalidation[]): boolean {
     const session = this.#clients.withPublicId(publicId)
     if (session !== undefined) this.#send(session, messages, session.subscriptions !== null)
@@ -201,7 +213,10 @@ export class Tracking {
       this.#write(session, `>2\r\n$21\r\ntracking-redir-broken\r\n:${session.tracker.redirectId}\r\n`)
   }
 
-  /** With NOLOOP a writer gets no message. A name from another node may come after its next read, so its note must stay then. */
+  /**
+   * With NOLOOP, the writer gets no message. A remote notification may arrive after the writer's next read, so in that
+   * case its tracking entry is kept.
+   */
   #invalidate(name: string, writer: Session | null, isRemote: boolean): void {
     const known = this.keys.get(name)
     if (known === undefined) return
@@ -224,7 +239,7 @@ export class Tracking {
       for (const session of this.prefixes.get(prefix) ?? []) {
         const { tracker, user } = session
         let names = tracker!.skipsOwn ? all.filter((name) => writers.get(name) !== session) : all
-        // Redis 7 shows every name to every user.
+        // Filter by ACL, unlike Redis 7, which sends every key name to every user.
         if (!user.isUnrestricted)
           names = names.filter((name) => mayReadKey(user, Buffer.from(name, 'latin1')))
         if (names.length > 0) this.#queue(session, names)
@@ -238,7 +253,7 @@ export class Tracking {
     else messages.push(message)
   }
 
-  /** RESP2 has messages only for subscribers. */
+  /** In RESP2, only subscribed clients can receive messages. */
   #send(session: Session, messages: readonly Invalidation[], isSubscriber: boolean): void {
     const isResp3 = session.protocol === 3
     if (messages.length === 0 || (!isResp3 && !isSubscriber)) return

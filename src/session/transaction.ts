@@ -1,6 +1,6 @@
 /**
- * Transaction [Machine]: the requests between MULTI and EXEC, copied into one growing buffer. EXEC takes the requests
- * out one by one and runs them. Of their rows only the flags are read, to know whether the transaction writes.
+ * Queues the requests between MULTI and EXEC in one growable buffer, from which EXEC runs them in order. The command
+ * flags are combined to determine whether the transaction writes.
  */
 
 import { Args, copyBytes, withView } from '../../resp/index.ts'
@@ -9,9 +9,9 @@ import type { Level } from './consistency-level.ts'
 import { firstByteOf, lastByteOf } from './kept-args.ts'
 
 const FIRST_BYTES = 512
-/** A transaction with a larger buffer is not used again. */
+/** A transaction with a larger buffer is not reused. */
 const REUSED_BYTES_MAX = 65_536
-/** Memory of a queued request besides its bytes: its row and the head of its offsets. */
+/** Memory overhead per queued request: its command reference and fixed offsets. */
 const REQUEST_BYTES = 64
 const ARGUMENT_BYTES = 16
 const TOO_LARGE = 'ERR transaction exceeds client-query-buffer-limit'
@@ -27,16 +27,16 @@ const NO_ROW: QueuedRow = { flags: 0, number: 0, travels: false }
 export class Transaction {
   /** A request could not be queued: EXEC will refuse the transaction. */
   hasError = false
-  /** Why, if it was for a reason that only a mesh has. */
+  /** The queueing error, if it is mesh-specific. */
   refusal: string | undefined = undefined
-  /** One of its scripts did not end, so all its writes were taken back. */
+  /** One of its scripts failed to terminate, so all its writes were rolled back. */
   isRolledBack = false
-  /** Flags of all queued rows, combined. */
+  /** Union of the flags of all queued commands. */
   flags = 0
-  /** The strictest levels that the policy sets for the queued keys; null: not looked up yet. */
+  /** The strictest policy levels among the queued keys, or null if none has been looked up. */
   readLevel: Level | null = null
   writeLevel: Level | null = null
-  /** In a mesh: the slot of the first queued key; -1: none yet. */
+  /** In a mesh, the slot of the first queued key, or -1. */
   slot = -1
   readonly rows: QueuedRow[] = []
   bytesMax: number
@@ -112,7 +112,7 @@ export class Transaction {
     this.#offsetsTaken = 0
   }
 
-  /** Empties the queue for the next MULTI of any client. False: it has grown too large for that. */
+  /** Resets the queue for reuse by any client. Returns false if it has grown too large to reuse. */
   clear(): boolean {
     if (this.#bytes.length > REUSED_BYTES_MAX) return false
     this.hasError = this.isRolledBack = false

@@ -1,10 +1,10 @@
 /**
- * Waiters [Machine]: the clients that wait for a key (BLPOP, BLMOVE, BZPOPMIN, XREAD ...), in order of arrival.
+ * Tracks clients blocked on keys (BLPOP, BLMOVE, BZPOPMIN, XREAD ...), in FIFO order.
  *
- * A blocking command that finds nothing parks its session with a copy of its arguments. A change of a key with waiters
- * only marks that key as ready. After the command, `serveReady` runs the parked requests again: keys in the order in which
- * they became ready, clients of a key in the order in which they parked. This repeats until no key is ready, because a
- * served request may push to another key. As in Redis 7.0, a woken request may take only from the ready key (`offers`).
+ * A blocking command that finds no data parks its session with a copy of its arguments. Changing a key with waiters
+ * only marks it as ready. After the command, `serveReady` reruns the parked requests: keys in the order they became
+ * ready, and each key's clients in the order they blocked. This repeats until no key is ready, because a served request
+ * may push to another key. As in Redis 7.0, a woken request may consume only from the ready key (`mayConsume`).
  */
 import type { Args } from '../../resp/index.ts'
 import { hashOf } from '../store/index/hash-slot.ts'
@@ -14,27 +14,27 @@ import type { Session } from './session.ts'
 
 export const UNBLOCKED_ERROR = 'UNBLOCKED client unblocked via CLIENT UNBLOCK'
 
-/** Runs a parked request. True: it has replied. False: it would block again. */
+/** Reruns a parked request. Returns true if it replied, or false if it would block again. */
 export type RunAgain<Row> = (session: Session, row: Row, args: Args, database: number) => boolean
 
-/** Should the request run again, now that one of its keys has this entry (0: none)? */
+/** Whether to rerun the request, given the current entry of one of its keys (0 if missing). */
 export type WaitCondition = (ref: number) => boolean
 
 export interface WaitOptions {
-  /** The request that waits in place of the client's own. */
+  /** A rewritten request to park instead of the original. */
   readonly rewritten: Args | null
-  /** Replaces the check of the type. It is also asked when the key is removed or gets another type. */
+  /** Replaces the default type check. Also evaluated when the key is removed or changes type. */
   readonly condition: WaitCondition | null
 }
 
 const PLAIN_WAIT: WaitOptions = { rewritten: null, condition: null }
 
-/** A wait that ended without a reply. */
+/** A waiter that was removed without a reply. */
 export interface TakenOut<Row> {
   readonly session: Session
   readonly row: Row
   readonly args: Args
-  /** Monotonic time in ms; Infinity: no timeout. */
+  /** Monotonic time in ms, or Infinity for no timeout. */
   readonly deadlineMs: number
 }
 
@@ -57,7 +57,7 @@ interface WaitedKey<Row> {
   /** The next key with the same hash. */
   next: WaitedKey<Row> | undefined
   isReady: boolean
-  /** A waiter with a condition has joined this line. */
+  /** A waiter with a condition has joined this queue. */
   hasConditions: boolean
 }
 
@@ -84,12 +84,15 @@ export class Waiters<Row = unknown> {
     this.#space = space
   }
 
-  /** No waiter times out before this (monotonic clock, ms); Infinity: none has a timeout. */
+  /** Lower bound on the next timeout (monotonic ms), or Infinity if there is none. */
   get nextDeadlineMs(): number {
     return this.#nextDeadlineMs
   }
 
-  /** Parks a session. A session that already waits (its request ran again and found nothing) keeps its place and its deadline. */
+  /**
+   * Parks a session. One that is already parked (its request was rerun and found nothing) keeps its queue position and
+   * deadline.
+   */
   park(
     session: Session,
     row: Row,
@@ -126,7 +129,7 @@ export class Waiters<Row = unknown> {
     return this.#offered !== null
   }
 
-  /** The request that waits in place of the one that this session has sent, or null. */
+  /** Returns the session's rewritten request, if any. */
   rewrittenOf(session: Session): Args | null {
     return this.#bySession.get(session)?.options.rewritten ?? null
   }
@@ -141,7 +144,7 @@ export class Waiters<Row = unknown> {
     if (this.#conditionCount !== 0) this.#makeEntryReady(database, ref)
   }
 
-  /** A flush removes keys without naming them. */
+  /** Rechecks all conditional waiters, because a flush does not report individual keys. */
   onClearing(): void {
     if (this.#conditionCount === 0) return
     for (const waiter of this.#bySession.values())
@@ -190,7 +193,10 @@ export class Waiters<Row = unknown> {
     this.readyCount = 0
   }
 
-  /** May the running request take from the key at argument i? A woken request may take only from the key that woke it. */
+  /**
+   * Whether the running request may consume from the key at argument i. A woken request may use only the key that woke
+   * it.
+   */
   offers(args: Args, i: number): boolean {
     const key = this.#offered
     return key === null || args.equals(i, key.bytes, 0, key.bytes.length)
@@ -206,7 +212,7 @@ export class Waiters<Row = unknown> {
     this.#nextDeadlineMs = next
   }
 
-  /** CLIENT UNBLOCK: the client gets the reply of a timeout, or an error. False when the session does not wait. */
+  /** Implements CLIENT UNBLOCK: sends the timeout reply or an error. Returns false if the session is not blocked. */
   unblock(session: Session, withError: boolean): boolean {
     const waiter = this.#bySession.get(session)
     if (waiter === undefined) return false
@@ -214,7 +220,7 @@ export class Waiters<Row = unknown> {
     return true
   }
 
-  /** Ends the waits that `concerns` selects, without a reply. The caller must deal with their clients. */
+  /** Removes the waiters that match `predicate` without replying. The caller becomes responsible for their clients. */
   takeOut(concerns: (row: Row, args: Args) => boolean): readonly TakenOut<Row>[] {
     const taken = [...this.#bySession.values()].filter(({ row, args }) => concerns(row, args))
     for (const waiter of taken) this.#remove(waiter)
@@ -244,7 +250,7 @@ export class Waiters<Row = unknown> {
     }
   }
 
-  /** Ends the wait with the reply of a timeout, or with an error. */
+  /** Ends the wait with the timeout reply or an error. */
   #dismiss(waiter: Waiter<Row>, error: string | null): void {
     const { writer, replyMode } = waiter.session
     if (replyMode !== 'off') {

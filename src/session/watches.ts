@@ -1,10 +1,10 @@
 /**
- * Watches [Machine]: keys that sessions WATCH, and the mark on a session whose watched key was touched.
+ * Implements WATCH: tracks watched keys and flags the sessions whose keys are touched.
  *
- * An expired key counts as missing from the moment of its expiry: reading the key removes it, and the removal touches its
- * watchers. So WATCH reads the key before watching it, because a key that expired earlier must not touch the session later.
- * EXEC reads the key again. Keys are watched by logical database, so SWAPDB exchanges the data under a watch. Changes are
- * frequent and watches are rare: a small table of counters by length and last byte rules out most changed keys at once.
+ * An expired key counts as missing from the moment it expires. Reading it removes it, and the removal touches its
+ * watchers. WATCH therefore reads the key first, so that an earlier expiry does not flag the session later, and EXEC
+ * reads it again. Keys are watched by logical database, so SWAPDB changes the data under a watch. Changes are frequent
+ * and watches are rare, so a small counting filter on key length and last byte quickly rules out most changed keys.
  */
 import type { Keyspace } from '../store/keyspace.ts'
 import { type RemoteKey, type Session, WatchList } from './session.ts'
@@ -29,7 +29,7 @@ export class Watches {
     return this.#watchers.size
   }
 
-  /** Why the session may not watch this many more keys, or undefined. */
+  /** Returns an error if the additional keys would exceed the session's limits. */
   refusal(session: Session, count: number, bytes: number): string | undefined {
     const list = session.watches
     const isTooMany = count + (list === null ? 0 : list.names.size + list.remote.length) > WATCHED_KEYS_MAX
@@ -66,7 +66,7 @@ export class Watches {
     return session.watches === null ? [] : [...session.watches.names].map(partsOf)
   }
 
-  /** Removes the session's watches and its mark. */
+  /** Removes the session's watches and clears its touched flag. */
   unwatch(session: Session): void {
     if (session.watches === null) return
     this.#release(session, session.watches)
@@ -94,7 +94,7 @@ export class Watches {
     if (watchers !== undefined) this.#touch(watchers)
   }
 
-  /** The same for an entry that can still be read; called by the keyspace observer. */
+  /** Like `onTouched`, for an entry that is still readable. Called by the keyspace observer. */
   onEntryTouched(physicalDatabase: number, ref: number): void {
     if (this.#watchers.size === 0) return
     const entries = this.#space.entries
@@ -102,7 +102,7 @@ export class Watches {
     this.onTouched(physicalDatabase, entries.keyBuffer(ref), start, start + entries.keyLength(ref))
   }
 
-  /** All keys of a logical database (-1: of all) are about to be removed in one step: touch the watched keys that exist. */
+  /** Touches the existing watched keys before a logical database (-1 for all) is flushed. */
   onClearing(logicalDatabase: number): void {
     this.#touchWhere((database, key) => {
       return (logicalDatabase === -1 || database === logicalDatabase) && this.#peek(database, key) !== 0

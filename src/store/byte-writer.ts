@@ -1,7 +1,7 @@
 /**
- * Byte writer and reader [Machine]: a growing buffer with the few formats that effects and entry bodies use (little
- * endian numbers, length-prefixed byte strings). The reader never throws on short input: it returns zeros and sets
- * `isBroken`, which the caller checks once at the end.
+ * A growable binary writer and its reader, for the formats used by effects and entry bodies: little-endian numbers and
+ * length-prefixed byte strings. The reader never throws on truncated input. It returns zeros and sets `isBroken`, which
+ * the caller checks once at the end.
  */
 import {
   copyBytes,
@@ -14,7 +14,10 @@ import {
   writeDecimal,
 } from '../../resp/index.ts'
 
-/** Most messages are short, and thousands wait while a peer is slow. The C library keeps the memory of the highest such peak. */
+/**
+ * Kept small because most messages are short and thousands queue up behind a slow peer. malloc retains the memory of
+ * the highest such peak.
+ */
 const FIRST_BYTES = 256
 const SHORT_TEXT_MAX = 32
 const KEPT_BYTES_MAX = 1 << 20
@@ -22,10 +25,10 @@ const KEPT_SHARE_MIN = 1 / 4
 
 export class ByteWriter {
   bytes: Buffer = withView(Buffer.allocUnsafeSlow(FIRST_BYTES))
-  /** Of `bytes`. The methods of Buffer check their arguments, and take several times as long. */
+  /** A DataView over `bytes`. The Buffer methods validate their arguments and are several times slower. */
   view = viewOf(this.bytes)
   length = 0
-  /** The last buffer that did not come from the pool of large ones. */
+  /** The most recent buffer that did not come from the large-buffer pool. */
   #own = this.bytes
 
   u8(value: number): void {
@@ -47,7 +50,7 @@ export class ByteWriter {
     this.view.setFloat64(this.length, value, true)
     this.length += 8
   }
-  /** Makes room for `count` bytes at `length`; the caller writes them and advances `length`. */
+  /** Ensures capacity for `count` more bytes. The caller writes them and advances `length`. */
   reserve(count: number): void {
     this.#room(count)
   }
@@ -64,11 +67,11 @@ export class ByteWriter {
   sizedText(text: string): void {
     this.u32(text.length)
     this.#room(text.length)
-    // A call of `write` costs as much as this loop does for a short text, such as the name of a command.
+    // For short strings such as command names, the loop is no slower than the overhead of calling `write`.
     if (text.length > SHORT_TEXT_MAX) this.length += this.bytes.write(text, this.length, 'latin1')
     else for (let at = 0; at < text.length; at++) this.bytes[this.length++] = text.charCodeAt(at)
   }
-  /** The digits of an integer that is not negative, up to the highest int64. */
+  /** Writes a non-negative integer as length-prefixed decimal digits, clamped to the int64 maximum. */
   sizedInteger(value: number): void {
     if (value > Number.MAX_SAFE_INTEGER)
       return this.sizedText(String(value < 2 ** 63 ? BigInt(value) : 2n ** 63n - 1n))
@@ -94,14 +97,14 @@ export class ByteWriter {
     else this.length = 0
   }
   /**
-   * Clears the writer, and returns a large buffer to its pool. Writers that serve as spares need this: each fault shuffles them,
-   * and so most of them would soon hold a large buffer for a short message.
+   * Clears the writer and returns any large buffer to its pool. Pooled writers need this: each fault reshuffles them,
+   * so most would soon hold a large buffer for a short message.
    */
   release(): void {
     this.length = 0
     if (this.bytes !== this.#own) this.#use(this.#own)
   }
-  /** Clears the writer, and passes its buffer to the caller. Only for a large buffer, which has come from the pool. */
+  /** Clears the writer and transfers its buffer to the caller. Valid only for a large buffer from the pool. */
   detach(): Buffer {
     const { bytes } = this
     this.length = 0

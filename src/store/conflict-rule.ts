@@ -1,26 +1,27 @@
 /**
- * Conflict rule [Rule]: decides whether an effect is applied, given the state of its key on this node. The higher term
- * wins; within one term the higher version wins. The same rule holds for writes, hints, repair and slot hand-off: the
- * order of arrival never counts. A term is the number of the claim (claims.ts) under which a primary made the version. So
- * an unconfirmed write of a deposed primary never beats a write of its successor, whatever the clocks say.
+ * Conflict resolution: decides whether to apply an effect, given the local state of its key. The higher term wins, and
+ * within a term the higher version wins. The same rule applies to writes, hints, repair and slot handoff, so arrival
+ * order never matters. A term is the number of the claim (claims.ts) under which a primary created the version. An
+ * uncommitted write from a deposed primary therefore never beats a write from its successor, regardless of clocks.
  *
- * A node has an entry for the key, a tombstone, or nothing. An effect is older than that state, the same, or newer. A
- * newer effect `fits` if it builds on exactly the version that is here; otherwise it is `astray`. The table below gives
- * the decision. An expiry makes no version of its own: it ends the version that the entry had, on every node. This file
- * imports nothing, so every layer can use it.
+ * Locally, a key has an entry, a tombstone, or nothing. An effect is older than that state, the same, or newer. A newer
+ * effect `fits` if it is based on exactly the local version, and is otherwise a `mismatch`. The table below gives the
+ * decision. Expiration does not create a new version: it deletes the entry at its existing version on every node. This
+ * file has no imports, so every layer can use it.
  */
 
 /** The state of a key on this node. */
 export type Here = 'nothing' | 'entry' | 'tombstone'
 
-/** `put` and `remove` set the whole key; `run` and `expire` change the version that they name. */
+/** `put` and `remove` replace the whole key. `run` and `expire` modify a specific base version. */
 export type Incoming = 'put' | 'remove' | 'run' | 'expire'
 
 /**
- *   apply   apply the effect
- *   done    this version is here, or was here and has ended: nothing to do
- *   ahead   this node has something newer, which the sender does not know
- *   gap     the version that the effect builds on is not here: only the whole entry helps
+ * What to do with an effect:
+ * - `apply`: apply it.
+ * - `done`: nothing, because this version is already present or has since expired.
+ * - `ahead`: this node has a newer version that the sender does not know about.
+ * - `gap`: the base version is missing, so the whole entry is needed.
  */
 export type Decision = 'apply' | 'done' | 'ahead' | 'gap'
 
@@ -56,9 +57,9 @@ export const RECONCILIATION: Readonly<Record<Incoming, Readonly<Record<Here, Dec
 }
 
 /**
- * `base` and `baseTerm` are the version that the effect builds on, 0 if there was no key. The term is compared as well:
- * two nodes may make the same version at the same instant, and an effect on one does not fit the other. `hereVersion` and
- * `hereTerm` are those of the entry or tombstone, 0 for `nothing`.
+ * `base` and `baseTerm` identify the version that the effect is based on, or are 0 if the key did not exist. The term
+ * must match too, because two nodes can create the same version at the same instant. `localVersion` and `localTerm` are
+ * those of the entry or tombstone, or 0 for `nothing`.
  */
 export function decide(
   incoming: Incoming,

@@ -1,7 +1,7 @@
 /**
- * Entries [Machine]: creates, reads, resizes and frees cells with the layout of entry.ts. Values of strings and small
- * collections lie in the cell; longer strings have buffers of their own (reused in place while the value fits); large
- * collections are objects behind a handle. Tables, key counts and expiry rules are the keyspace's.
+ * Creates, reads, resizes and frees entry cells (see entry.ts for the layout). Short strings and small collections are
+ * stored inline in the cell. Longer strings are stored out of line, in buffers that are reused while the value fits.
+ * Large collections are objects referenced by a handle. Indexing, key counts and expiry are handled by the keyspace.
  */
 import { copyBytes } from '../../resp/index.ts'
 import type { LargeValue } from './collections/large-value.ts'
@@ -27,7 +27,10 @@ export class Entries {
     this.arena = arena
   }
 
-  /** A cell for the key with room for `valueLength` bytes; header zeroed, key written, value bytes undefined. */
+  /**
+   * Allocates a cell for the key and `valueLength` value bytes. The header and key are initialized, but the value is
+   * not.
+   */
   create(
     database: number,
     type: number,
@@ -73,7 +76,7 @@ export class Entries {
     this.arena.free(ref)
   }
 
-  /** Frees everything at once. Large collections need no release: all their cells lie in this arena. */
+  /** Frees all entries in bulk. Large collections need no separate release, because all their cells are in this arena. */
   reset(): void {
     this.arena.reset()
     this.outsideBytes = 0
@@ -141,7 +144,7 @@ export class Entries {
     return length === E.KEY_APART ? this.#longKeys.get(ref)!.length : length
   }
 
-  /** True if this is the key of the entry, and it is a long key (outside the cell) according to `meta`. */
+  /** Whether the entry has an out-of-line key (according to `meta`) that equals the given one. */
   holdsLongKey(ref: number, meta: number, key: Uint8Array, start: number, end: number): boolean {
     if ((meta & 0xffff) !== E.KEY_APART || this.keyLength(ref) !== end - start) return false
     return this.keyBuffer(ref).compare(key, start, end) === 0
@@ -163,7 +166,7 @@ export class Entries {
     return this.storageOf(ref) === E.STORAGE_APART ? this.apart.lengthOf(word) : word
   }
 
-  /** The same three in one step. */
+  /** Sets `value` to the value's buffer and bounds in one call. */
   valueInto(ref: number, value: Span): void {
     const meta = this.metaOf(ref)
     if ((meta & OUTSIDE_BITS) !== 0 || (meta & 0xffff) === E.KEY_APART) {
@@ -180,8 +183,8 @@ export class Entries {
   }
 
   /**
-   * Makes room for `length` value bytes and keeps the first min(old, new) of them. Returns the ref, a new one if the
-   * entry had to move: the caller then updates the index. `slack` asks for spare room (for growing values).
+   * Resizes the value to `length` bytes, preserving the first min(old, new). Returns the ref, which changes if the
+   * entry had to move; the caller must then update the index. `slack` requests extra capacity for growing values.
    */
   resizeValue(ref: number, length: number, slack: number): number {
     if (this.storageOf(ref) === E.STORAGE_APART) return this.#resizeApart(ref, length, slack)
@@ -200,7 +203,7 @@ export class Entries {
     return moved
   }
 
-  /** For a value in the cell. False: the cell is too small for this length, or too large. */
+  /** Resizes an inline value without moving it. Returns false if the cell is too small or too large for this length. */
   resizeInPlace(ref: number, keyRoom: number, length: number, slack: number): boolean {
     const needed = E.HEADER_BYTES + keyRoom + length
     const capacity = this.arena.capacityOf(ref)
@@ -234,7 +237,7 @@ export class Entries {
     return small
   }
 
-  /** Releases the large collection; the value is `length` undefined bytes in the cell again. Returns the (new) ref. */
+  /** Replaces the large collection with `length` uninitialized bytes. Returns the (new) ref. */
   becomeInline(ref: number, length: number): number {
     this.outsideBytes -= this.large.remove(this.#lengthWord(ref))
     this.#setStorage(ref, E.STORAGE_INLINE)

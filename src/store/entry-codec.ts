@@ -1,6 +1,6 @@
 /**
- * Entry codec [Table + rule]: whole entries as bytes, for effects, repair, COPY and RENAME across databases. The body
- * begins with its type, so the reader needs only this table of value types.
+ * Serializes whole entries for effects, repair, and cross-database COPY and RENAME. The body starts with its type,
+ * which selects the decoder from the table below.
  *
  *   u8 type | f64 expiry | value as written by its type's `write`
  */
@@ -29,7 +29,7 @@ const ALL: readonly ValueType[] = [
 const byNumber: (ValueType | undefined)[] = []
 for (const valueType of ALL) byNumber[valueType.type] = valueType
 
-/** The row of a stored entry's type. */
+/** Returns the `ValueType` of a stored entry. */
 export function valueTypeOf(space: Keyspace, ref: number): ValueType {
   return byNumber[space.entries.typeOf(ref)]!
 }
@@ -61,7 +61,10 @@ export function writeEntry(space: Keyspace, ref: number, out: ByteWriter): void 
   valueType.write(space, ref, out)
 }
 
-/** Creates the entry of a key that has none; returns its ref, or 0 for malformed bytes. The caller calls `changed`. */
+/**
+ * Creates an entry for a key that must not exist. Returns its ref, or 0 for malformed input. The caller must call
+ * `changed`.
+ */
 export function readEntry(
   space: Keyspace,
   database: number,

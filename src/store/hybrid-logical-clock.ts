@@ -1,14 +1,19 @@
 /**
- * Hybrid logical clock: versions that are close to the current time, never repeat and never go back. A version is a float64
- * integer: (milliseconds since 2024) * 4096 + counter. Ties between nodes are broken by the term stored beside the version.
+ * Hybrid logical clock: generates strictly increasing versions that stay close to the current time. A version is a
+ * float64 integer: (milliseconds since 2024) * 4096 + counter. Ties between nodes are broken by the term stored with
+ * the version.
  *
- * In a mesh the physical part is the mesh time (docs/inside/clocks.md), which no step of a wall clock moves. Commands already
- * have the wall time at hand, so it is used while it lies in a short window after the mesh time of the last tick.
+ * In a mesh, the physical component is the mesh time (docs/inside/clocks.md), which is immune to wall clock jumps.
+ * Commands already have the wall time, so it is used instead, clamped to a short window starting at the mesh time of
+ * the last tick.
  */
 export const EPOCH_MS = Date.UTC(2024, 0, 1)
 const COUNTER_RANGE = 4096
 
-/** Versions stop being safe integers in 2093. A clock beyond this time counts as this time, and the counter does the rest. */
+/**
+ * Versions stop being safe integers in 2093. Physical time is clamped to this value, after which only the counter
+ * advances.
+ */
 export const PHYSICAL_MS_MAX = Date.UTC(2090, 0, 1)
 const VERSION_MAX = (Date.UTC(2092, 0, 1) - EPOCH_MS) * COUNTER_RANGE
 
@@ -20,14 +25,14 @@ export class Hlc {
   #earliestMs = EPOCH_MS
   #latestMs = PHYSICAL_MS_MAX
 
-  /** A version above every one returned or observed before, and above `floor`. */
+  /** Returns a version greater than `floor` and than every version generated or observed so far. */
   next(wallMs: number, floor: number): number {
     const physicalMs = Math.min(Math.max(wallMs, this.#earliestMs), this.#latestMs)
     this.last = Math.max(this.last + 1, floor + 1, (physicalMs - EPOCH_MS) * COUNTER_RANGE)
     return this.last
   }
 
-  /** The same for the path of a command: no number is passed, which V8 would allocate if it does not inline the call. */
+  /** Variant of `next` for the command hot path. Passes no doubles, which V8 would box if it does not inline the call. */
   stamp(change: { readonly nowMs: number; readonly baseVersion: number; newVersion: number }): void {
     let physicalMs = change.nowMs
     if (physicalMs < this.#earliestMs) physicalMs = this.#earliestMs
@@ -46,7 +51,7 @@ export class Hlc {
     this.#latestMs = Math.min(meshTimeMs + WINDOW_MS, PHYSICAL_MS_MAX)
   }
 
-  /** The current time on the scale of versions. Ages of versions and tombstones are measured against it, never against wall time. */
+  /** The current time according to this clock. Use it, never wall time, to measure the age of versions and tombstones. */
   timeMs(wallMs: number): number {
     return Math.max(Math.min(Math.max(wallMs, this.#earliestMs), this.#latestMs), wallMsOf(this.last))
   }
@@ -57,7 +62,7 @@ export function wallMsOf(version: number): number {
   return Math.floor(version / COUNTER_RANGE) + EPOCH_MS
 }
 
-/** False for a version that no clock can have produced. Observing it would leave no room for later ones. */
+/** False for a version too large for any clock to have produced. Observing it would exhaust the version range. */
 export function isPossibleVersion(version: number): boolean {
   return version <= VERSION_MAX
 }

@@ -1,20 +1,20 @@
 /**
- * Journal [Data]: is told of each change of the keyspace that is no effect of this node's own commands, in the order of the
- * changes. A node with a disk writes them to its log (disk/write-ahead-log.ts). Bytes are used during the call only.
+ * Listener that receives, in order, every keyspace change that is not an effect of this node's own commands. With
+ * persistence enabled, these are written to the WAL (disk/write-ahead-log.ts). Buffers are valid only during the call.
  *
- * Expiries need no order, and are logged separately (disk/sections.ts).
+ * Expirations need no ordering and are logged separately (disk/sections.ts).
  */
 export interface Journal {
-  /** An effect of another node, or a whole entry, was applied. */
+  /** An effect from another node, or a full entry, was applied. */
   onApplied(bytes: Uint8Array, start: number, end: number): void
-  /** The entry has taken the value of another key, and its effect was told. */
+  /** Another key's value was moved into this entry, and the effect has been emitted. */
   onTaken(ref: number): void
-  /** The entry or tombstone of the key is removed without a trace. */
+  /** The key's entry or tombstone was dropped without leaving a tombstone. */
   onForgotten(database: number, key: Uint8Array, start: number, end: number): void
   onSlotDropped(slot: number): void
-  /** Everything up to this version is deleted in a physical database; -1: in all. */
+  /** Everything up to `version` was deleted from a physical database, or from all if `database` is -1. */
   onFlushed(database: number, version: number): void
-  /** All entries, tombstones and flush marks are removed without a trace. */
+  /** All entries, tombstones and flush marks were dropped. */
   onReset(): void
   /** Something else has changed that a reply may depend on, such as the order of the databases. */
   onChanged(): void

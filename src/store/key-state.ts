@@ -1,7 +1,7 @@
 /**
- * Key state [Machine]: the state of one key on this node: its entry, the tombstone of its removal, or nothing; with
- * version and term. Effects are compared with this state, other owners query it, and owners that missed it receive it. A
- * flush is known separately: it covers every version up to its own, whatever the term.
+ * The local state of one key (an entry, a tombstone or nothing) with its version and term. Incoming effects are
+ * compared against it, other owners query it, and it is sent to owners that missed a write. Flushes are tracked
+ * separately: a flush covers every version up to its own, regardless of term.
  */
 import { type Here, supersedes } from './conflict-rule.ts'
 import type { Keyspace } from './keyspace.ts'
@@ -25,7 +25,7 @@ export class KeyState {
     this.take(this.#space.peek(database, key, start, end), database, key, start, end)
   }
 
-  /** Like `look`, for a key that was looked up already: `ref` is the result of `peek`. */
+  /** Like `load`, for a key that has already been looked up. `ref` is the result of `peek`. */
   take(ref: number, database: number, key: Uint8Array, start: number, end: number): void {
     const { entries, tombstones } = this.#space
     this.ref = ref
@@ -55,19 +55,25 @@ export class KeyState {
     return version > this.flushed && supersedes(version, term, this.version, this.term)
   }
 
-  /** True if the local entry has exactly this version and an expiry: a removal of it means that it expired on another clock. */
+  /**
+   * True if the local entry has exactly this version and an expiry. A removal with the same version means it expired by
+   * another node's clock.
+   */
   isExpiredBy(version: number, term: number): boolean {
     const isThis = this.here === 'entry' && version === this.version && term === this.term
     return isThis && this.#space.entries.expiryOf(this.ref) !== 0
   }
 
-  /** True if the key, which was looked up last, has the tombstone of an expiry. */
+  /** True if the key has a tombstone created by expiry. The key must be the one loaded last. */
   isExpiredTombstone(database: number, key: Uint8Array, start: number, end: number): boolean {
     const tombstones = this.#space.tombstones!
     return this.here === 'tombstone' && tombstones.hasExpired(tombstones.find(database, key, start, end))
   }
 
-  /** True if this version is older than the local one or flushed. If `isOlderThan` is false too, both are the same. */
+  /**
+   * True if the given version is older than the local one, or flushed. If `isOlderThan` is also false, the versions are
+   * equal.
+   */
   isNewerThan(version: number, term: number): boolean {
     return version <= this.flushed || supersedes(this.version, this.term, version, term)
   }

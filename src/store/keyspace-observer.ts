@@ -1,7 +1,7 @@
 /**
- * Keyspace observer [Data]: the callbacks by which a keyspace reports created, changed and removed keys (for WATCH,
- * blocked clients, keyspace events). They run in the middle of a command: take a note and act later. `Keyspace.clear` of
- * all keys makes no calls.
+ * Callbacks for created, changed and removed keys, used by WATCH, blocked clients and keyspace events. They run in the
+ * middle of a command, so they should only record the event and defer any action. They are not called when
+ * `Keyspace.clear` drops all keys.
  */
 export interface KeyspaceObserver {
   /** A key was created; its value is not filled in yet. Null while no client needs this. */

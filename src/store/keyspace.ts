@@ -1,11 +1,11 @@
 /**
- * Keyspace [Machine]: all keys of this node. Finds, creates, changes and removes entries by (database, key bytes),
- * removes expired entries on access, stamps every change with a version and keeps each slot's digest current.
+ * Holds all keys of this node. Finds, creates, modifies and removes entries by (database, key), expires them lazily on
+ * access, stamps every change with a version and keeps the slot digests up to date.
  *
- * The caller sets `nowMs` once per command. Every change of an entry ends in exactly one of `changed`, `remove` or
- * `setExpiry`; these stamp the version and remember what was replaced (`baseVersion` -> `newVersion`), which is what an
- * effect names. Refs are valid until the next call that may move or remove that entry. To be notified of changes, set
- * `observer`.
+ * The caller sets `nowMs` once per command. Every modification must end with exactly one call to `changed`, `remove` or
+ * `setExpiry`. These stamp the version and record the transition (`baseVersion` -> `newVersion`) for the replicated
+ * effect. A ref is valid until the next call that may move or remove its entry. Set `observer` to be notified of
+ * changes.
  */
 
 import { copyBytes } from '../../resp/index.ts'
@@ -27,12 +27,12 @@ import { SlotDigest } from './slot-digest.ts'
 import type { SnapshotHooks } from './snapshot-hooks.ts'
 import type { Tombstones } from './tombstones.ts'
 
-/** Per-slot arrays: table heads (twice, to grow), digest, expiry count and bound, term. */
+/** Size of the per-slot arrays: table heads (doubled for growth), digest, expiry count and bound, term. */
 const FIXED_BYTES = SLOT_COUNT * (2 * 16 + 8 + 4 + 8 + 4)
 
 /** In a mesh: the clock by which this node may remove the expired keys of a slot (mesh/clock-reports.ts). */
 export interface ExpiryClock {
-  /** The wall time of the slot's acting primary; minus infinity while there is none. `wallMs`: that of this node. */
+  /** Returns the wall time of the slot's acting primary, or -Infinity if there is none. `wallMs` is the local wall time. */
   timeIn(slot: number, wallMs: number, isCommand: boolean): number
   /** An upper bound of `timeIn` over all slots. */
   latestMs(wallMs: number): number
@@ -49,24 +49,24 @@ export class Keyspace {
   readonly stats = freshKeyspaceStats()
   readonly keyCount = new Float64Array(DATABASE_COUNT)
   readonly expiries = new SlotExpiries(DATABASE_COUNT)
-  /** The same bounds for the fields of hashes; null until a field gets an expiry. */
+  /** Expiry bounds for hash fields. Null until a field gets an expiry. */
   fieldExpiries: ExpiryBounds | null = null
   readonly ahead: LookAhead
   /** Logical database (SELECT) -> physical database (stored in entries). SWAPDB changes only this. */
   readonly databaseMap = Uint8Array.from({ length: DATABASE_COUNT }, (_, database) => database)
   readonly limits: EncodingLimits = defaultEncodingLimits()
   observer: KeyspaceObserver | null = null
-  /** Is told of a change that no effect describes: of one slot, or of whole databases. */
+  /** Called for changes that produce no effect, either to one slot or (without `slot`) to whole databases. */
   onUnreplicated: ((slot?: number) => void) | null = null
-  /** Called before an expired entry is removed. Null without a disk. */
+  /** Called before an expired entry is removed. Null if persistence is disabled. */
   onExpired: ((ref: number) => void) | null = null
-  /** Null without a disk. */
+  /** Null if persistence is disabled. */
   journal: Journal | null = null
   /** The removed keys; null outside a mesh. */
   tombstones: Tombstones | null = null
   /** Null while no point-in-time snapshot is open. */
   snapshots: SnapshotHooks | null = null
-  /** Number of watched keys and blocked clients, plus 1 for snapshots. While it is 0, the observer is not told of changes. */
+  /** Number of watched keys and blocked clients, plus 1 for snapshots. While 0, `observer.onChanged` is not called. */
   attention = 0
   /** Wall time of the running command. */
   nowMs = 0
@@ -76,11 +76,11 @@ export class Keyspace {
   accessRule: ((access: number) => number) | null = null
   /** False for clients in NO-TOUCH mode and for replayed effects. */
   touchesAccess = true
-  /** In a mesh: the term under which this node is the primary of each slot; stored with the versions it makes there. */
+  /** The term in which this node is primary of each slot (mesh only). Stored with every version it writes to that slot. */
   readonly terms = new Uint32Array(SLOT_COUNT)
   /** Changes since start; commands compare it before and after. */
   changes = 0
-  /** The last change: the version it replaced (0 = none), the version it made, and the slot. */
+  /** Describes the last change: the replaced version (0 = none), the new version and the slot. */
   baseVersion = 0
   baseTerm = 0
   newVersion = 0
@@ -91,7 +91,7 @@ export class Keyspace {
   forcedTerm = 0
   /** True while expired entries must stay readable: only for replay of effects, never for clients. */
   ignoresExpiry = false
-  /** True during an import: the source says when a key ends. */
+  /** True during an import, when the source server decides when keys expire. */
   isExpirySuspended = false
   /** True while a read runs during CLIENT PAUSE: it does not see expired entries, but leaves them in place. */
   keepsExpired = false
@@ -99,9 +99,9 @@ export class Keyspace {
   expiryClock: ExpiryClock | null = null
   /** The kind of the command that is running. */
   running: 'nothing' | 'read' | 'write' = 'nothing'
-  /** Measures the removal of a large value that has expired. A small one takes no time that a client would notice. */
+  /** Times the removal of large expired values. Small ones take negligible time. */
   expiryTimer: { start(): void; stop(): void } | null = null
-  /** The entry that was found or created last, or 0, with the slot and the hash of its key. It is always in the index. */
+  /** Caches the most recently found or created entry (or 0) with its slot and hash. The entry is always in the index. */
   #foundRef = 0
   #foundSlot = 0
   #foundHash = 0
@@ -113,7 +113,7 @@ export class Keyspace {
     this.ahead = new LookAhead(this.index, this.entries, secret, this.groups)
   }
 
-  /** The keys of all databases. */
+  /** Number of keys across all databases. */
   totalKeyCount(): number {
     return this.keyCount.reduce((sum, count) => sum + count)
   }
@@ -132,7 +132,8 @@ export class Keyspace {
 
   #lookup(database: number, key: Uint8Array, start: number, end: number): number {
     let ref = this.#foundRef
-    // Scripts, replays and hot keys ask for one key many times. Comparing it is cheaper than hashing it, unless that was done ahead.
+    // Scripts, replays and hot keys repeat lookups. Comparing the key is cheaper than hashing it, unless the hash was
+    // prefetched.
     if (ref === 0 || this.ahead.keys.shows(key) || !this.#holds(ref, database, key, start, end)) {
       this.#place(key, start, end)
       ref = this.index.seek(this.#foundSlot, this.#foundHash)
@@ -154,19 +155,19 @@ export class Keyspace {
     return this.expiryClock.timeIn(slot, this.nowMs, this.running !== 'nothing')
   }
 
-  /** True if a key of this slot with this expiry (0: none) has ended by the clocks of both this node and the primary. */
+  /** True if `expiryMs` (0 = never) has passed on both the local clock and that of the slot's primary. */
   hasExpired(slot: number, expiryMs: number): boolean {
     return this.isPast(expiryMs) && expiryMs <= this.expiryTimeIn(slot)
   }
 
-  /** True if a key or field with this expiry (0: none) has ended by the clock of this node. */
+  /** True if `expiryMs` (0 = never) has passed on the local clock. */
   isPast(expiryMs: number): boolean {
     return expiryMs !== 0 && expiryMs <= this.nowMs && !this.ignoresExpiry && !this.isExpirySuspended
   }
 
   /**
-   * For reading commands: counts a hit or a miss and stamps the access clock. Unlike the other lookups it does not save the entry
-   * for open snapshots, so a caller that goes on to modify it must call `snapshots.beforeChange`.
+   * Lookup for read commands: counts a hit or miss and updates the access clock. Unlike the other lookups, it does not
+   * save the entry for open snapshots, so a caller that then modifies it must call `snapshots.beforeChange`.
    */
   lookupRead(database: number, key: Uint8Array, start: number, end: number): number {
     const ref = this.#lookup(database, key, start, end)
@@ -178,7 +179,7 @@ export class Keyspace {
     return ref
   }
 
-  /** For writing commands: stamps the access clock, leaves the statistics alone (as Redis does). */
+  /** Lookup for write commands: updates the access clock but, as in Redis, not the hit and miss counters. */
   lookupWrite(database: number, key: Uint8Array, start: number, end: number): number {
     const ref = this.peek(database, key, start, end)
     if (ref !== 0) this.touch(ref)
@@ -191,7 +192,7 @@ export class Keyspace {
     this.entries.setAccess(ref, access)
   }
 
-  /** Creates the entry of a key that has none (its last lookup returned 0). The caller fills the value and calls `changed`. */
+  /** Creates an entry for a key whose lookup just returned 0. The caller fills in the value and calls `changed`. */
   create(
     database: number,
     type: number,
@@ -229,7 +230,7 @@ export class Keyspace {
     return ref
   }
 
-  /** Turns an entry of any type into a string of `length` undefined bytes; flags are cleared. */
+  /** Converts an entry of any type to a string of `length` uninitialized bytes and clears its flags. */
   makeString(ref: number, length: number, keepsExpiry: boolean): number {
     if (!keepsExpiry && this.entries.expiryOf(ref) !== 0) this.setExpiryUnstamped(ref, 0)
     if (this.entries.isLarge(ref)) {
@@ -242,7 +243,7 @@ export class Keyspace {
     return ref
   }
 
-  /** Changes the length of the value, which may move the entry; returns the ref that is valid from now on. */
+  /** Resizes the value, which may move the entry. Returns the new ref. */
   resizeValue(ref: number, length: number, slackBytes: number): number {
     const moved = this.entries.resizeValue(ref, length, slackBytes)
     if (moved !== ref) this.#moved(ref, moved)
@@ -282,7 +283,7 @@ export class Keyspace {
     if (this.attention !== 0) this.observer!.onChanged(entries.databaseOf(ref), ref)
   }
 
-  /** Removes an entry by command. The removal is a change with a version of its own. */
+  /** Removes an entry on behalf of a command. The removal gets its own version. */
   remove(ref: number): void {
     this.changes++
     this.#takeOut(ref, 'command')
@@ -293,7 +294,7 @@ export class Keyspace {
     this.#takeOut(ref, 'evicted')
   }
 
-  /** Removes an entry without making a new version: it has expired, or its slot moved to other nodes. */
+  /** Removes an entry without generating a new version, for example because it expired or its slot migrated. */
   vanish(ref: number, reason: RemoveReason): void {
     if (reason === 'expired') {
       this.stats.expired++
@@ -312,7 +313,7 @@ export class Keyspace {
     timer?.stop()
   }
 
-  /** Removes an entry without a trace: other owners have the key, or it was deleted long ago. */
+  /** Drops an entry without leaving a tombstone, because other owners hold the key or it was deleted long ago. */
   forgetEntry(ref: number): void {
     const { entries } = this
     const start = entries.keyStart(ref)
@@ -325,7 +326,7 @@ export class Keyspace {
     this.vanish(ref, 'moved')
   }
 
-  /** The same for the entry or the tombstone of a key. */
+  /** Drops a key's entry or tombstone, leaving no record of it. */
   forget(database: number, key: Uint8Array, start: number, end: number): void {
     const ref = this.peek(database, key, start, end)
     if (ref !== 0) return this.forgetEntry(ref)
@@ -333,14 +334,14 @@ export class Keyspace {
     this.tombstones?.drop(database, key, start, end)
   }
 
-  /** The same for all entries and tombstones of a slot. */
+  /** Drops all entries and tombstones of a slot. */
   dropSlot(slot: number): void {
     this.journal?.onSlotDropped(slot)
     this.clearSlot(slot, -1, 'moved')
     this.tombstones?.dropSlot(slot)
   }
 
-  /** The same for everything, as after a restart without a disk. */
+  /** Drops all entries and tombstones, like a restart without persistence. */
   reset(): void {
     this.clear(-1)
     this.tombstones?.clear()
@@ -510,7 +511,7 @@ export class Keyspace {
     if (this.snapshots !== null) this.snapshots.afterChange(ref)
   }
 
-  /** All steps of a removal except for the index. */
+  /** Performs every step of a removal except updating the index. */
   #discard(slot: number, ref: number, reason: RemoveReason): void {
     const entries = this.entries
     const database = entries.databaseOf(ref)
@@ -570,27 +571,27 @@ export class ExpiryBounds {
     if (expiryMs < this.earliestMs) this.earliestMs = expiryMs
   }
 
-  /** The cycle starts a slot: the entries that it visits, and changes meanwhile, set the bound again. */
+  /** Resets the slot's bound at the start of a scan. Visited entries and concurrent writes lower it again. */
   beginVisit(slot: number): void {
     this.nextMs[slot] = Number.POSITIVE_INFINITY
   }
 
-  /** After a cycle that has seen every slot. */
+  /** Recomputes `earliestMs` after a cycle has visited every slot. */
   raiseEarliest(): void {
     let earliestMs = Number.POSITIVE_INFINITY
     const { nextMs } = this
-    // By index: an iterator would allocate an object for each float64.
+    // Indexed loop, because an iterator would box every float64.
     for (let slot = 0; slot < nextMs.length; slot++)
       if (nextMs[slot]! < earliestMs) earliestMs = nextMs[slot]!
     this.earliestMs = earliestMs
   }
 }
 
-/** Also counts the entries with an expiry, per database and per slot. */
+/** Expiry bounds plus counts of entries with an expiry, per database and per slot. */
 class SlotExpiries extends ExpiryBounds {
   readonly perDatabase: Float64Array
   readonly perSlot = new Uint32Array(SLOT_COUNT)
-  /** When an entry of the slot was last removed because it had expired. */
+  /** Per slot, when an expired entry was last removed. */
   readonly endedMs = new Float64Array(SLOT_COUNT)
 
   constructor(databaseCount: number) {

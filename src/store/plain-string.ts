@@ -1,8 +1,8 @@
 /**
- * Plain string [Rule]: fast paths for the two most common commands: reading a plain string (inline, without flags, with or without
- * an expiry), and replacing it by one that fits its cell. `Keyspace` and `Entries` need a dozen small steps for that. Here the
- * steps run on views loaded once, in two thirds of the time (npm run bench -- --only set,get). Writes replicated from other nodes
- * have the same fast path. Functions return false or 0, without having changed anything, if the general path is needed.
+ * Fast paths for GET and SET on plain strings (inline, no flags, with or without an expiry), where the new value fits
+ * the existing cell. `Keyspace` and `Entries` need a dozen small calls for this. Working directly on views loaded once
+ * takes two thirds of the time (npm run bench -- --only set,get). Replicated writes use the same fast path. If the
+ * general path is required, functions return false or 0 without changing anything.
  */
 import { copyBytes, type ReplyWriter } from '../../resp/index.ts'
 import { supersedes } from './conflict-rule.ts'
@@ -42,7 +42,7 @@ export interface PlainStrings {
   newVersion: number
 }
 
-/** 0: the key gets no expiry. */
+/** An `expiryMs` of 0 means no expiry. */
 export interface Expiring {
   readonly expiryMs: number
 }
@@ -50,8 +50,8 @@ export interface Expiring {
 export const NO_EXPIRY: Expiring = { expiryMs: 0 }
 
 /**
- * The ref of a key's plain string, expired or not, or 0. Leaves slot and hash in `space.ahead`. Callers load the arena
- * views again, which are in the CPU caches by then.
+ * Returns the ref of a key's plain string, expired or not, or 0. Leaves the slot and hash in `space.lookAhead`. Callers
+ * reload the arena views, which are in the CPU cache by then.
  */
 function findPlain(
   space: PlainStrings,
@@ -76,7 +76,7 @@ function isExpired(space: PlainStrings, ref: number): boolean {
   return expiryMs !== 0 && expiryMs <= space.nowMs
 }
 
-/** Writes the value of an entry found by `findPlain`. False: its cell does not fit. */
+/** Writes the value of an entry found by `findPlain`. Returns false if it needs a different cell size. */
 function replaceValue(
   space: PlainStrings,
   ref: number,
@@ -104,14 +104,14 @@ function replaceExpiry(space: PlainStrings, ref: number, database: number, { exp
   const at = ((ref & SEGMENT_MASK) << 1) + 1
   const before = doubles[at]!
   doubles[at] = expiryMs
-  // A later end needs no new lower bound. Most keys of a cache get one with each write.
+  // Extending an expiry, as most cache writes do, leaves the lower bound valid.
   const isCounted = before !== 0 ? expiryMs >= before : expiryMs === 0
   if (!isCounted) expiries.onChanged(ahead.slot, database, before, expiryMs)
 }
 
 /**
- * Gives an entry found by `findPlain` the version and term in `space`; updates the digest and the record of the last change.
- * Versions and times travel in fields: as an argument, V8 allocates each number that is no small integer.
+ * Stamps an entry found by `findPlain` with the version and term in `space`, and updates the digest and the last-change
+ * fields. Versions and times are passed in fields because V8 boxes any argument that is not a small integer.
  */
 function restamp(space: PlainStrings, ref: number): void {
   const slot = space.ahead.slot
@@ -126,7 +126,7 @@ function restamp(space: PlainStrings, ref: number): void {
   space.changes++
 }
 
-/** Replies the value and counts the hit; false if the key has no plain string, or one that has expired. */
+/** Writes the value as the reply and counts a hit. Returns false if the key is not a plain string or has expired. */
 export function replyPlain(
   space: PlainStrings,
   reply: ReplyWriter,
@@ -165,7 +165,7 @@ export function overwritePlain(
   if (ref === 0) return 0
   const doubles = space.arena.f64[ref >>> SEGMENT_SHIFT]!
   const word = (ref & SEGMENT_MASK) << 2
-  // V8 does not inline all that this function calls, so a key without expiry skips two calls.
+  // V8 does not inline every callee here, so skip two calls for keys without an expiry.
   const hasExpiry = doubles[(word >> 1) + 1] !== 0
   if (hasExpiry && isExpired(space, ref)) return 0
   if (!replaceValue(space, ref, end - start, value, valueStart, valueEnd)) return 0
@@ -189,8 +189,8 @@ export interface PlainPut {
 }
 
 /**
- * Applies a write of another node: the string at bytes[valueStart, valueEnd) replaces a plain one if it is newer and fits
- * the cell, or gets a new key. Returns whether it did; `space.baseVersion` and `baseTerm` then name the replaced version.
+ * Applies a replicated write. The string at bytes[valueStart, valueEnd) either creates a new key, or replaces a plain
+ * string if it is newer and fits the cell. On success, `space.baseVersion` and `baseTerm` hold the replaced version.
  */
 export function applyPlain(
   space: PlainStrings,
@@ -217,7 +217,7 @@ export function applyPlain(
   return true
 }
 
-/** Creates the entry of the key that `findPlain` has not found. False if this node may know anything of the key. */
+/** Creates the entry after `findPlain` missed. Returns false if another entry, a tombstone or a flush might conflict. */
 function createPlain(
   space: PlainStrings,
   put: PlainPut,

@@ -1,22 +1,24 @@
 /**
- * Purge marks [Machine]: one version and term for each slot, which takes the place of all its purged tombstones, as a snapshot
- * takes the place of the start of a Raft log. The mark says: this copy includes every confirmed write up to here. So a value
- * up to the mark whose key is unknown here was removed, or never confirmed, however long its holder was away.
+ * A purge mark is a per-slot (version, term) that stands in for all purged tombstones, much as a snapshot replaces the
+ * prefix of a Raft log. It asserts that this copy includes every committed write up to the mark. A value at or below
+ * the mark whose key is unknown here was therefore deleted or never committed, however long the node holding it was
+ * offline.
  *
- * That is true only of a copy that has missed nothing. So the mark is the lower of two: the newest purged tombstone, and the
- * newest tombstone that the copy had when it was last known to have caught up. Marks move to other owners with slot recovery.
+ * This holds only for a copy that has missed no writes. The mark is therefore the lower of the newest purged tombstone
+ * and the newest tombstone present when the copy was last known to be caught up. Slot recovery propagates marks to
+ * other owners.
  */
 import { supersedes } from './conflict-rule.ts'
 import { wallMsOf } from './hybrid-logical-clock.ts'
 import { SLOT_COUNT } from './index/hash-slot.ts'
 
 /**
- * The versions of a deposed primary may be this far ahead of those of its successor. A lower term with a version beyond
- * that is no old write: terms begin anew when an operator gives up the data of a quorum.
+ * How far a deposed primary's versions may be ahead of its successor's. A write with a lower term but a version beyond
+ * that is not stale: terms restart when an operator abandons a quorum's data.
  */
 const DEPOSED_AHEAD_MS = 120_000
 
-/** A version and its term for each slot; both only rise, until they are cleared. */
+/** A (version, term) per slot that increases monotonically until cleared. */
 class SlotVersions {
   readonly versions = new Float64Array(SLOT_COUNT)
   readonly terms = new Uint32Array(SLOT_COUNT)
@@ -49,16 +51,19 @@ export class PurgeMarks {
   readonly #marks = new SlotVersions()
   readonly versions = this.#marks.versions
   readonly terms = this.#marks.terms
-  /** Of tombstones: the newest of all, the newest purged one, and the newest before which no write is missing here. */
+  /**
+   * The newest tombstone, the newest purged tombstone, and the newest tombstone up to which no write is missing
+   * locally.
+   */
   readonly #newest = new SlotVersions()
   readonly #purged = new SlotVersions()
   readonly #caughtUp = new SlotVersions()
-  /** By slot: when it last lost a key without a tombstone. Only catching up after that counts. */
+  /** When each slot last lost a key without a tombstone. Only a later catch-up restores its mark. */
   readonly #suspendedMs = new Float64Array(SLOT_COUNT)
   /** Some mark may be lower than a purged tombstone. */
   #isLagging = false
   #isOff = false
-  /** With a disk: the slots whose marks have changed since they were last stored. */
+  /** Slots whose marks have changed since they were last persisted. Null if persistence is disabled. */
   changedSlots: Set<number> | null = null
 
   isBelow(slot: number, version: number, term: number): boolean {
@@ -74,34 +79,37 @@ export class PurgeMarks {
     this.#newest.raise(slot, version, term)
   }
 
-  /** `caughtUpMs`: the copy is known to have caught up since this time, which is not before the removal; or 0. */
+  /**
+   * `caughtUpMs` is a time, no earlier than the removal, as of which the copy is known to be caught up, or 0 if
+   * unknown.
+   */
   onPurged(slot: number, version: number, term: number, caughtUpMs: number): void {
     this.#purged.raise(slot, version, term)
     if (caughtUpMs > this.#suspendedMs[slot]!) this.#caughtUp.raise(slot, version, term)
     this.#update(slot)
   }
 
-  /** The copy includes every write that is confirmed by now. */
+  /** Call when the copy includes every write committed so far. */
   onCaughtUp(slot: number): void {
     if (!this.#caughtUp.lagsBehind(slot, this.#newest)) return
     this.#caughtUp.raiseTo(slot, this.#newest)
     this.#update(slot)
   }
 
-  /** Takes over the mark of another node, at the end of a slot recovery. */
+  /** Adopts another node's mark at the end of slot recovery. */
   adopt(slot: number, version: number, term: number): void {
     this.onTombstone(slot, version, term)
     this.onPurged(slot, version, term, Number.POSITIVE_INFINITY)
   }
 
-  /** The mark is this one, as the disk has it; version 0: there is none. */
+  /** Restores a mark loaded from disk. Version 0 means no mark. */
   restore(slot: number, version: number, term: number): void {
     this.#marks.clear(slot)
     this.#caughtUp.clear(slot)
     if (version !== 0) this.adopt(slot, version, term)
   }
 
-  /** This node has forgotten a key of the slot without a tombstone: there is no mark until the copy has caught up again. */
+  /** Clears the mark until the copy catches up again. Call after dropping a key without a tombstone. */
   suspend(slot: number, nowMs: number): void {
     if (this.versions[slot] !== 0) this.changedSlots?.add(slot)
     this.#marks.clear(slot)
@@ -110,20 +118,23 @@ export class PurgeMarks {
     this.#update(slot)
   }
 
-  /** This node drops its copy of the slot. */
+  /** Call when this node drops its copy of the slot. */
   clear(slot: number): void {
     if (this.#newest.versions[slot] === 0) return
     if (this.versions[slot] !== 0) this.changedSlots?.add(slot)
     for (const each of [this.#marks, this.#newest, this.#purged, this.#caughtUp]) each.clear(slot)
   }
 
-  /** This node loses keys on purpose (DEBUG LOSE). Other owners must never take them for removed. */
+  /** Disables marks when keys are lost on purpose (DEBUG LOSE), so other owners never treat those keys as deleted. */
   switchOff(): void {
     this.#isOff = true
     for (let slot = 0; slot < SLOT_COUNT; slot++) this.clear(slot)
   }
 
-  /** Asks which slots have caught up: those whose marks lag, and if room is short, all that may soon lose a tombstone. */
+  /**
+   * Checks whether slots with lagging marks have caught up. Under memory pressure, also checks all slots that may soon
+   * lose a tombstone.
+   */
   advance(isCrowded: boolean, hasCaughtUp: (slot: number, sinceMs: number) => boolean): void {
     if (!isCrowded && !this.#isLagging) return
     this.#isLagging = false

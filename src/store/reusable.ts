@@ -1,6 +1,6 @@
 /**
- * Reusable objects [Machine]: the cursors, spans and cuts that modules keep and use again for every command. After a command
- * their references are useless, but would keep a whole memory segment from being garbage collected.
+ * Registry of module-level scratch objects (cursors, spans, range bounds) that are reused across commands. Their stale
+ * buffer references must be cleared, or they would keep a whole memory segment from being garbage collected.
  */
 interface Reusable {
   /** Drops its references until it is filled again. */
@@ -9,13 +9,13 @@ interface Reusable {
 
 const objects: Reusable[] = []
 
-/** Registers an object that a module keeps. Not needed for objects made per command: they are garbage collected. */
+/** Registers a module-level object. Not needed for objects created per command. */
 export function reusable<Kind extends Reusable>(object: Kind): Kind {
   objects.push(object)
   return object
 }
 
-/** Between commands only. */
+/** Call only between commands. */
 export function releaseAll(): void {
   for (const object of objects) object.release()
 }

@@ -1,9 +1,10 @@
 /**
- * Slot digest [Machine]: a running 64-bit sum per slot over (version, term) of its entries. A version with its term
- * identifies one write of one key, so equal sums mean equal sets of last writes. A change subtracts the share of the old
- * version and adds that of the new one: the digest is always current and never rebuilt. A share is mixed from the two
- * words of the version's float64 and the term, the same on every node. The words are read here, as signed numbers: V8
- * allocates an object whenever a number beyond 31 bits is passed to a function.
+ * A running 64-bit checksum per slot over the (version, term) of its entries. A (version, term) identifies one write to
+ * one key, so equal sums mean equal sets of latest writes. Each change subtracts the hash of the old version and adds
+ * that of the new one, so the digest never needs rebuilding.
+ *
+ * The hash mixes the two words of the version's float64 with the term, identically on every node. The words are read
+ * here, as signed integers, because V8 boxes arguments that exceed 31 bits.
  */
 import { SLOT_COUNT } from './index/hash-slot.ts'
 
@@ -27,7 +28,7 @@ export class SlotDigest {
     this.sums[at + 1] = (this.sums[at + 1]! + second(addend, versionLow)) | 0
   }
 
-  /** Subtracts that entry, before it is removed or changes its version. */
+  /** Subtracts an entry. Call before removing it or changing its version. */
   subtract(slot: number, words: Uint32Array, word: number): void {
     const versionLow = words[word]! | 0
     const addend = mix(versionLow, words[word + 1]! | 0, words[word + TERM_WORD]! | 0)

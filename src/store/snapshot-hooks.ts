@@ -1,6 +1,6 @@
 /**
- * The calls by which a keyspace lets open snapshots copy an entry before it changes (rdb/keyspace-snapshot.ts). They run in the
- * middle of a command, and must not modify the keyspace.
+ * Copy-on-write hooks that let open snapshots save an entry before it changes (rdb/keyspace-snapshot.ts). They run in
+ * the middle of a command and must not modify the keyspace.
  */
 export interface SnapshotHooks {
   /** The caller may be about to modify this entry. */

@@ -1,6 +1,6 @@
 /**
- * Span [Data]: a range of bytes in a buffer of another object; a look-up returns one instead of a copy. One span is
- * filled again and again. It is valid until the next change of the entry (or of the scratch buffer) it points into.
+ * A reusable view of a byte range in a borrowed buffer, which lets lookups avoid copying. Valid until the entry (or
+ * scratch buffer) it points into changes.
  */
 const NOTHING = Buffer.alloc(0)
 

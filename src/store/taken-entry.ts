@@ -1,7 +1,7 @@
 /**
- * Taken entry [Rule]: what remains of a key whose value was moved to another key (RENAME). The key gets a tombstone with
- * the version it had, the same on every owner, so no owner brings the value back. The key's primary later removes it with
- * a new version.
+ * Handles the source key after its value has moved to another key (RENAME). The key gets a tombstone with its existing
+ * version, identical on every owner, so no owner can resurrect the value. Its primary later deletes it with a new
+ * version.
  */
 import { wallMsOf } from './hybrid-logical-clock.ts'
 import type { Keyspace } from './keyspace.ts'

@@ -1,16 +1,18 @@
 /**
- * Tombstones [Machine]: the removed keys, each with the version of its removal, so that an older value on another node
- * cannot come back. Only in a mesh; without tombstones the keyspace pays one test of a field.
+ * Records deleted keys with the version of the deletion, so an older value on another node cannot be resurrected. Used
+ * only in a mesh; a standalone keyspace pays just a null check.
  *
- * A tombstone is an entry without a value in an arena of its own (not counted for maxmemory: evicting makes tombstones),
- * found by slot and hash like a key, and listed from the oldest to the newest:
+ * A tombstone is an entry without a value, in a separate arena that does not count toward maxmemory (eviction itself
+ * creates tombstones). Tombstones are indexed by slot and hash like keys, and linked from oldest to newest:
  *
  *    0 f64 version | 8 f64 removed ms | 16 u32 term | 20 u32 newer | 24 u32 older | 28 u32 meta | key bytes
  *
- * A key has an entry or a tombstone, never both. A flush leaves one mark per database instead of tombstones: all versions
- * up to the mark are deleted. Tombstones over a limit are dropped, the oldest first, and counted. `purgedUpTo` is the
- * newest version of all purged deletions: at or below it, a missing tombstone does not prove that a key was never
- * removed. `purgeMarks` tell where it proves that a key was removed. `mayPurge` tells when a tombstone is not needed.
+ * A key has an entry or a tombstone, never both. A flush leaves one mark per database instead of tombstones: all
+ * versions up to the mark are deleted. When a limit is exceeded, the oldest tombstones are dropped and counted.
+ *
+ * `purgedUpTo` is the newest version among purged deletions: at or below it, a missing tombstone does not prove that a
+ * key was never deleted. `purgeMarks` define the range in which an unknown key must have been deleted. `mayPurge`
+ * decides when a tombstone is no longer needed.
  */
 
 import { supersedes } from './conflict-rule.ts'
@@ -34,20 +36,23 @@ const REPLICATED_MS = 0.5
 /** Tombstones of expired keys are kept this long: an owner that misses writes for longer is known to be down. */
 const EXPIRED_TTL_MS = 30_000
 
-/** True if the tombstone is not needed any more, and this node has missed no confirmed write before it. */
+/** True if the tombstone is no longer needed and this node has missed no committed write before it. */
 export type MayPurge = (slot: number, removedMs: number, hasExpired: boolean) => boolean
 
-/** Longer than hints are kept, and longer than owners need to compare their keys. */
+/** Longer than hint retention, and longer than owners need for an anti-entropy pass. */
 export const TOMBSTONE_AGE_MS = 4 * 3_600_000
 
 export interface TombstoneLimits {
   countMax: number
   bytesMax: number
-  /** Younger tombstones are dropped only for lack of room. The same on every node: owners that compare skip older ones. */
+  /**
+   * Younger tombstones are dropped only when a limit is exceeded. Must match on all nodes, because anti-entropy skips
+   * older ones.
+   */
   ageMsMin: number
 }
 
-/** The part of a keyspace that tombstones read, and the fields in which they note its latest change. */
+/** The keyspace fields that tombstones read, and those that record its latest change. */
 interface ChangingKeyspace {
   readonly entries: Entries
   readonly hlc: Hlc
@@ -70,14 +75,14 @@ export class Tombstones {
   readonly counters = { added: 0, superseded: 0, collected: 0, dropped: 0 }
   /** Per physical database: the version of its last flush; everything up to it is deleted. */
   readonly flushVersion = new Float64Array(DATABASE_COUNT)
-  /** Per slot: a running sum over its removals, except expiries and those that a flush covers. */
+  /** Per-slot running checksum of deletions, excluding expirations and those covered by a flush. */
   readonly sums = new Uint32Array(SLOT_COUNT)
-  /** Per slot: the same over its expiries. */
+  /** Per-slot running checksum of expirations. */
   readonly expirySums = new Uint32Array(SLOT_COUNT)
   /** Tombstones up to this version may have been purged. */
   purgedUpTo = 0
   readonly purgeMarks = new PurgeMarks()
-  /** Set by `look`. */
+  /** Set by `lookup`. */
   version = 0
   term = 0
   readonly entries: Entries
@@ -106,7 +111,7 @@ export class Tombstones {
     return this.arena.usedBytes + this.entries.outsideBytes
   }
 
-  /** Half of the room is used. */
+  /** True once half of either limit is reached. */
   get isCrowded(): boolean {
     return 2 * this.count >= this.limits.countMax || 2 * this.usedBytes() >= this.limits.bytesMax
   }
@@ -115,7 +120,10 @@ export class Tombstones {
     return this.entries.expiryOf(ref)
   }
 
-  /** A removal happens at the time of its version, an expiry later (`expiryTimeOf`). Both are mesh times. */
+  /**
+   * True for a tombstone created by expiry. A deletion is dated at its version, an expiry later (`expiryTimeOf`), both
+   * in mesh time.
+   */
   hasExpired(ref: number): boolean {
     return this.removedMsOf(ref) > wallMsOf(this.entries.versionOf(ref))
   }
@@ -149,8 +157,9 @@ export class Tombstones {
   }
 
   /**
-   * Gives an absent key a tombstone with a new version under the current term, and notes it as the latest change of `space`.
-   * Returns the time of the expiry, 0 for a removal. A replicated expiry ends in half a millisecond, which no command can set.
+   * Gives an absent key a tombstone with a new version in the current term, and records it as the latest change of
+   * `space`. Returns the expiry time, or 0 for a deletion. A replicated expiry is marked by a fractional 0.5 ms, which
+   * no command can set.
    */
   renew(space: ChangingKeyspace, database: number, key: Uint8Array, start: number, end: number): number {
     const ref = this.find(database, key, start, end)
@@ -165,7 +174,7 @@ export class Tombstones {
     return expiredMs
   }
 
-  /** Notes the removal of a key that has no entry. An existing older tombstone takes this version. */
+  /** Records the deletion of a key that has no entry. Overwrites an older tombstone. */
   addTombstone(
     database: number,
     key: Uint8Array,
@@ -201,7 +210,7 @@ export class Tombstones {
     }
   }
 
-  /** The keyspace removes an entry; called while the entry is still readable. */
+  /** Called when the keyspace removes an entry, while it is still readable. */
   onEntryRemoved(space: ChangingKeyspace, ref: number, reason: RemoveReason): void {
     const entries = space.entries
     const own = entries.versionOf(ref)
@@ -231,7 +240,7 @@ export class Tombstones {
     this.#remove(found)
   }
 
-  /** Tombstones up to this version were purged, on this node or on an owner that it compares with. */
+  /** Records that tombstones up to `version` were purged, locally or on an anti-entropy peer. */
   notePurged(version: number): void {
     if (version > this.purgedUpTo) this.purgedUpTo = version
   }
@@ -258,7 +267,7 @@ export class Tombstones {
     return this.#index.countOf(slot)
   }
 
-  /** Other nodes own this slot from now on and keep its tombstones. */
+  /** Drops the tombstones of a slot that has moved to other owners. */
   dropSlot(slot: number): void {
     const refs: number[] = []
     this.each(slot, (ref) => void refs.push(ref))
@@ -424,8 +433,8 @@ export class Tombstones {
 }
 
 /**
- * The time for the tombstone of an entry with this version that expires now. The expiry of the entry would not do: it is a wall
- * time, and may be far from the mesh time by which tombstones age, or even before the version.
+ * Returns the tombstone time for an entry with this version that expires now. The entry's own expiry is unsuitable: it
+ * is a wall time, which may be far from the mesh time by which tombstones age, or even precede the version.
  */
 export function expiryTimeOf(
   { hlc, nowMs }: Pick<ChangingKeyspace, 'hlc' | 'nowMs'>,

@@ -29,7 +29,7 @@ export function hashBytes(bytes: Uint8Array, seed: number): number {
   return running.digest()
 }
 
-/** 32 bits, unsigned, of the UTF-8 form of a short text such as a member's id. */
+/** Unsigned 32-bit hash of a short string, such as a member ID, encoded as UTF-8. */
 export function hashText(text: string, seed: number): number {
   return wasm.h32(text, seed)
 }

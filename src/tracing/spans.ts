@@ -1,13 +1,13 @@
 /**
- * Spans [Machine]: the open spans of one node. It decides which requests are sampled, limits the number of open spans, and ends
- * each span exactly once. A node has this object only while tracing is on.
+ * Tracks a node's open trace spans: samples requests, caps the number of open spans, and ends each span exactly once.
+ * Instantiated only while tracing is enabled.
  */
 import { isSampled, type Traceparent } from './traceparent.ts'
 
 export const OPEN_SPANS_MAX = 4096
 
 const ERROR_MARK = 45
-/** Scripts choose their own error texts, so an unknown first word may be a value. */
+/** Only known error codes are recorded. Scripts can return arbitrary errors, whose first word might be user data. */
 const ERROR_CODE =
   /^-(BUSY|BUSYGROUP|BUSYKEY|CLUSTERDOWN|CROSSSLOT|EXECABORT|MOVED|NOGROUP|NOREPLICAS|NOSCRIPT|NOTPRIMARY|OOM|TIMEOUT|TRYAGAIN|UNBLOCKED|WRONGTYPE)\s/
 const ERROR_CODE_BYTES_MAX = 16
@@ -20,30 +20,30 @@ export type SpanKind = 'server' | 'client' | 'internal'
 
 export interface Span {
   readonly context: Traceparent
-  /** `error`: one word that says how the work failed. */
+  /** `error` is a one-word error code. */
   end(error?: string, attributes?: Attributes): void
 }
 
 /**
- * What a node needs from a tracing library. The library brings its own ids, clock and random numbers, so tracing takes none from
- * the node.
+ * The interface to a tracing library. The library supplies its own IDs, clock and randomness, so tracing does not
+ * consume the node's.
  */
 export interface TracerPort {
-  /** Null: the library does not record this span. */
+  /** Returns null if the library does not record this span. */
   start(name: string, kind: SpanKind, parent: Traceparent | null, attributes: Attributes): Span | null
-  /** For sampling: at least 0, below 1. */
+  /** A random number in [0, 1), for sampling. */
   random(): number
 }
 
 export class Spans {
-  /** The span of the request that runs at this moment: the parent of its forwards and writes. */
+  /** Span of the currently executing request. Parent of its forwarding and write spans. */
   current: Span | null = null
-  /** One of this many requests without a context is sampled; 0: none. */
+  /** Sample one in this many requests that carry no trace context; 0 = none. */
   sampleEvery = 0
   /** Spans that were not started because too many were open. */
   droppedCount = 0
   nodeName: string
-  /** The name under which operators know a peer. */
+  /** Maps a peer ID to its operator-facing name. */
   peerName = (peerId: string): string => peerId
   readonly #tracer: TracerPort
   readonly #open = new Set<Span>()
@@ -58,13 +58,13 @@ export class Spans {
     return this.#open.size
   }
 
-  /** A client that passes a context has made the decision. */
+  /** If the client passed a trace context, its sampling decision applies. */
   samples(parent: Traceparent | null): boolean {
     if (parent !== null) return isSampled(parent)
     return this.sampleEvery !== 0 && this.#tracer.random() * this.sampleEvery < 1
   }
 
-  /** Null: the work goes on without a span. Only the first `end` of a span counts. */
+  /** Returns null if no span was started. Calling `end` more than once has no effect. */
   start(name: string, kind: SpanKind, parent: Traceparent | null, attributes?: Attributes): Span | null {
     if (this.#isClosed) return null
     if (this.#open.size >= OPEN_SPANS_MAX) {
@@ -82,12 +82,12 @@ export class Spans {
     }
   }
 
-  /** A span for work with one other node. */
+  /** Starts a span for an operation involving one peer. */
   startWith(peerId: string, name: string, kind: SpanKind, parent: Traceparent | null = null): Span | null {
     return this.start(name, kind, parent, { 'mesh.peer': this.peerName(peerId) })
   }
 
-  /** The node stops. */
+  /** Ends all open spans on shutdown. */
   close(): void {
     this.#isClosed = true
     for (const span of this.#open) span.end('node_stopped')
@@ -95,7 +95,7 @@ export class Spans {
   }
 }
 
-/** The first word of the reply in bytes[start, end) if it is an error. */
+/** Returns the error code of the reply in bytes[start, end), or undefined if it is not an error. */
 export function errorOf(bytes: Buffer, start = 0, end = bytes.length): string | undefined {
   if (start >= end || bytes[start] !== ERROR_MARK) return undefined
   const text = bytes.toString('latin1', start, Math.min(end, start + ERROR_CODE_BYTES_MAX))

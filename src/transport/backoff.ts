@@ -1,6 +1,6 @@
 /**
- * Backoff [Rule]: how long to wait before dialling a peer again. The wait doubles after every failure, up to a
- * limit. Half of it is random, so that nodes which lost the same peer do not all dial again at the same moment.
+ * Capped exponential backoff for redialing a peer. Half of the delay is random jitter, so nodes that lost the same peer
+ * do not all redial at the same time.
  */
 
 export interface BackoffLimits {

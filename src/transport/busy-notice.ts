@@ -1,9 +1,9 @@
 /**
- * Busy notice [Rule]: the datagram by which a busy node says that its process is alive. A node with a blocked event loop
- * replies to no peer, and its peers would take it for dead. So a separate thread (busy-thread.ts) tells the peers that the
- * node is busy. A notice is sealed like every datagram (sealed-datagram.ts), and peers ignore a replayed notice.
+ * Busy notices: datagrams that show a busy node's process is still alive. A node with a blocked event loop cannot reply
+ * to its peers and would be declared dead, so a separate thread (busy-thread.ts) sends these notices. They are
+ * authenticated like every datagram (sealed-datagram.ts), and replays are ignored.
  *
- *   u32 magic | f64 sent ms | f64 birth | u8 length | id
+ *   u32 magic | f64 sent ms | f64 generation | u8 length | id
  */
 import { Buffer } from 'node:buffer'
 import { isCount } from '../../gossip/index.ts'
@@ -13,7 +13,7 @@ export const NOTICE_INTERVAL_MS = 200
 
 export interface BusyNotice {
   readonly id: string
-  /** When the node's process started: tells a restarted node from its former process. */
+  /** Process start time. Distinguishes a restarted node from its previous process. */
   readonly birth: number
   /** Read from the sender's monotonic clock. It only orders the notices of one process. */
   readonly sentMs: number
@@ -21,17 +21,17 @@ export interface BusyNotice {
 
 /** Which peers the thread notifies while this node is busy, and for how long. */
 export interface BusyPlan {
-  /** Without a key the notice is plain. */
+  /** Without a key, the notice is sent unauthenticated. */
   readonly peers: readonly { readonly address: Address; readonly key?: Uint8Array | undefined }[]
   readonly birth: number
-  /** Longest time to send notices. */
+  /** Maximum time to keep sending notices. */
   readonly limitMs: number
 }
 
 const MAGIC = 0x48434d42
 const ID_AT = 21
 
-/** The thread gets this function as text, so it may use nothing but its arguments and JavaScript built-ins. */
+/** Passed to the thread as source text, so it may use only its arguments and JavaScript built-ins. */
 export function encodeBusyNotice({ id, birth, sentMs }: BusyNotice): Uint8Array {
   const notice = new Uint8Array(21 + id.length)
   const view = new DataView(notice.buffer)
@@ -43,7 +43,7 @@ export function encodeBusyNotice({ id, birth, sentMs }: BusyNotice): Uint8Array 
   return notice
 }
 
-/** Undefined: the bytes are no notice. */
+/** Returns undefined if the bytes are not a valid notice. */
 export function decodeBusyNotice(bytes: Uint8Array): BusyNotice | undefined {
   if (bytes[ID_AT - 1] !== bytes.length - ID_AT) return undefined
   const notice = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
@@ -52,7 +52,7 @@ export function decodeBusyNotice(bytes: Uint8Array): BusyNotice | undefined {
   return isCount(sentMs) ? { sentMs, birth, id: notice.toString('latin1', ID_AT) } : undefined
 }
 
-/** Notices come every 200 ms; one or two may be lost. */
+/** How long a notice is valid. Notices are sent every 200 ms, so this tolerates losing two. */
 export const NOTICE_MS = 700
 
 interface Heard {
@@ -62,15 +62,15 @@ interface Heard {
 }
 
 /**
- * Which peers have said that they are busy. A notice is valid for a moment only, so a process that is stopped while it is busy is
- * detected as fast as any other. A notice counts only if it is later than the last one of the same process, or comes from a later
- * process of the node.
+ * Tracks which peers have reported being busy. Notices expire quickly, so a process killed while busy is detected as
+ * fast as any other. A notice is accepted only if it is newer than the last one from the same process, or comes from a
+ * newer generation.
  */
 export class BusyPeers {
   readonly counters = { noticesRefused: 0 }
   readonly #byId = new Map<string, Heard>()
 
-  /** False: the notice is not later than one received before. */
+  /** Returns false for a stale or replayed notice. */
   onNotice({ birth, id, sentMs }: BusyNotice, nowMs: number): boolean {
     const last = this.#byId.get(id)
     if (last !== undefined && (birth < last.birth || (birth === last.birth && sentMs <= last.sentMs))) {

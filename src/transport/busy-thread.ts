@@ -1,9 +1,9 @@
 /**
- * Busy thread [Adapter]: the thread that sends busy notices for a node while its event loop is blocked.
+ * Watchdog thread that sends busy notices while the node's event loop is blocked.
  *
- * The event loop counts its turns in shared memory. When the count stands still, the thread sends busy notices to the known
- * peers, until the node counts as hung. A process that is stopped or gone sends none: its threads stop with it. The thread
- * reads the count five times a second. While the node is idle and turns seldom, the thread reads it once between two turns.
+ * The event loop increments a counter in shared memory. When the counter stops advancing, the thread sends busy notices
+ * to all known peers until the node is considered hung. A stopped or dead process sends none, because its threads stop
+ * with it. The thread polls five times a second, or once per tick while the node is idle.
  */
 import type { Worker } from 'node:worker_threads'
 import { splitAddress } from '../../gossip/index.ts'
@@ -14,9 +14,9 @@ export interface BusyThreadSettings {
   readonly id: string
   /** True for a peer in the same event loop: it is blocked whenever this node is, and needs no notice from the thread. */
   sharesLoop?(address: string): boolean
-  /** The thread does not know injected faults: while any are set, it sends nothing. */
+  /** The thread bypasses fault injection, so it sends nothing while any fault is active. */
   isSilent(): boolean
-  /** Without the thread, a long command may cost this node its slots. That is no reason to exit. */
+  /** Not fatal, although without the thread a long command may cause this node's slots to fail over. */
   onError(error: unknown): void
 }
 
@@ -25,7 +25,7 @@ interface PostedPlan extends Omit<BusyPlan, 'peers'> {
   readonly peers: readonly (BusyPlan['peers'][number] & ReturnType<typeof splitAddress>)[]
 }
 
-/** The thread sends a few datagrams now and then: keep the memory that V8 reserves for it small. */
+/** The thread only sends occasional datagrams, so keep its V8 reservations small. */
 const RESOURCES = {
   maxYoungGenerationSizeMb: 1,
   maxOldGenerationSizeMb: 16,
@@ -35,10 +35,13 @@ const RESOURCES = {
 
 export class BusyThread {
   readonly #settings: BusyThreadSettings
-  /** Turns of the event loop; ms that the thread was awake; 1 if the thread must be silent; ms that the node stays idle. */
+  /**
+   * Shared state: [event loop tick count, ms the thread has been awake, 1 if it must stay silent, expected idle time in
+   * ms].
+   */
   readonly #beats = new Int32Array(new SharedArrayBuffer(16))
   #worker: Worker | undefined
-  /** Milliseconds that the thread was awake, as of the last turn. */
+  /** The thread's awake time as of the last `beat`. */
   #awakeMs = 0
   #isClosed = false
 
@@ -46,18 +49,18 @@ export class BusyThread {
     this.#settings = settings
   }
 
-  /** Called on each turn of the event loop; the next one follows after `nextMs` at the latest. */
+  /** Called on each event loop tick. The next call is due within `nextMs`. */
   beat(nextMs: number): void {
     Atomics.add(this.#beats, 0, 1)
     Atomics.store(this.#beats, 2, this.#settings.isSilent() ? 1 : 0)
     this.#awakeMs = Atomics.load(this.#beats, 1)
-    // Rounded up to whole polling intervals: an idle time that stays the same does not wake the thread.
+    // Round up to whole polling intervals, so small changes in the idle time do not wake the thread.
     const restMs =
       nextMs > NOTICE_INTERVAL_MS ? Math.ceil(nextMs / NOTICE_INTERVAL_MS) * NOTICE_INTERVAL_MS : 0
     if (Atomics.exchange(this.#beats, 3, restMs) > restMs) Atomics.notify(this.#beats, 3)
   }
 
-  /** How long the thread has been awake since the last turn of the event loop. */
+  /** How long the thread has been awake since the last `beat`. */
   awakeMs(): number {
     // The 32-bit count of milliseconds wraps around after some weeks.
     return (Atomics.load(this.#beats, 1) - this.#awakeMs) | 0
@@ -84,7 +87,7 @@ export class BusyThread {
   }
 
   #begin(): Worker {
-    // Passed as text: the thread loads only Node's own modules, whatever loader started this process.
+    // Passed as source text, so the thread loads only Node.js built-ins regardless of this process's module loader.
     const code = `const __name = (f) => f; (${speak.toString()})(require, ${encodeBusyNotice.toString()}, ${sealDatagram.toString()})`
     const { id, onError } = this.#settings
     const workerData = { id, beats: this.#beats, lookMs: NOTICE_INTERVAL_MS }
@@ -96,7 +99,7 @@ export class BusyThread {
   }
 }
 
-/** All code that runs in the thread. */
+/** Entry point of the thread. Must be self-contained. */
 function speak(load: NodeJS.Require, encode: typeof encodeBusyNotice, seal: typeof sealDatagram): void {
   const { parentPort, workerData } = load('node:worker_threads') as typeof import('node:worker_threads')
   const dgram = load('node:dgram') as typeof import('node:dgram')
@@ -121,13 +124,13 @@ function speak(load: NodeJS.Require, encode: typeof encodeBusyNotice, seal: type
   parentPort!.on('message', (message: PostedPlan) => {
     plan = message
   })
-  /** `expectedMs`: how long the thread meant to sleep. */
+  /** `expectedMs` is the intended sleep duration. */
   const look = (expectedMs: number): void => {
     const nowMs = performance.now()
     const counted = Atomics.load(beats, 0)
     const sleptMs = nowMs - lookedMs
     lookedMs = nowMs
-    // After a pause of the whole process, the event loop had no chance to turn yet.
+    // If the whole process was paused, the event loop has not had a chance to run yet.
     const hasStood = sleptMs > expectedMs + 3 * lookMs
     Atomics.add(beats, 1, Math.round(hasStood ? lookMs : sleptMs))
     if (counted !== beat || hasStood) sinceMs = nowMs
@@ -136,7 +139,8 @@ function speak(load: NodeJS.Require, encode: typeof encodeBusyNotice, seal: type
   const isHeldUp = (): boolean => lookedMs - sinceMs >= quietMs + Atomics.load(beats, 3)
   setInterval(() => {
     look(lookMs)
-    // While the node is idle, sleep until its announced next turn. If that turn does not come, the event loop is blocked.
+    // While the node is idle, sleep until its next announced tick. If that tick does not come, the event loop is
+    // blocked.
     for (let restMs = Atomics.load(beats, 3); restMs > 0 && !isHeldUp(); restMs = Atomics.load(beats, 3)) {
       Atomics.wait(beats, 3, restMs, restMs)
       look(restMs)

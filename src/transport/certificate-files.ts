@@ -1,5 +1,5 @@
 /**
- * Certificate files [Adapter]: reads the files that the tls-* directives name, and checks that they belong together.
+ * Loads the files referenced by the tls-* directives and checks that they are consistent.
  */
 import { constants, createPrivateKey, X509Certificate } from 'node:crypto'
 import { readdirSync, readFileSync, statSync } from 'node:fs'
@@ -8,28 +8,28 @@ import type { Config } from '../config/index.ts'
 import { fromLatin1 } from '../config/words.ts'
 import type { CertificateFacts } from './certificate-troubles.ts'
 
-/** node:tls takes some milliseconds to load, so only a node that uses it loads it. */
+/** node:tls takes a few milliseconds to load, so it is imported lazily. */
 export type Tls = typeof import('node:tls')
 
 export interface Credentials extends CertificateFacts {
-  /** For `tls.createServer`. `ca` is always a list, so the public authorities of Node.js are never trusted. */
+  /** For `tls.createServer`. `ca` is always an array, so the public CAs bundled with Node.js are never trusted. */
   readonly options: SecureContextOptions
-  /** The same, for `tls.connect`. */
+  /** Built from `options`, for `tls.connect`. */
   readonly context: SecureContext
 }
 
 const FILES = ['tls-cert-file', 'tls-key-file', 'tls-ca-cert-file', 'tls-dh-params-file'] as const
 const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?/g
-/** Also keeps the node from reading a device that never ends. */
+/** Also prevents reading from an endless device file. */
 const FILE_BYTES_MAX = 4 * 2 ** 20
 
 export function needsCertificates(config: Config): boolean {
   return config.number('tls-port') !== 0 || config.number('https-port') !== 0 || config.is('tls-cluster')
 }
 
-/** The credentials, or a sentence that says what is wrong with them. */
+/** Returns the credentials, or an error message. */
 export function readCredentials(config: Config, tls: Tls): Credentials | string {
-  // Each step names its directive first, because the errors of OpenSSL do not say which file they are about.
+  // Track the current directive, because OpenSSL errors do not identify the file.
   let directive = ''
   const read = (name: (typeof FILES)[number]): string => {
     directive = name
@@ -75,7 +75,10 @@ export function readCredentials(config: Config, tls: Tls): Credentials | string 
   }
 }
 
-/** For the command line, which may have only some of the files. Without a CA it trusts those of Node.js. Throws if a file is missing. */
+/**
+ * TLS options for the CLI, where every file is optional. Without a CA, the Node.js defaults are trusted. Throws if a
+ * configured file is missing.
+ */
 export function readClientOptions(config: Config): {
   cert?: string
   key?: string
@@ -91,7 +94,10 @@ export function readClientOptions(config: Config): {
   }
 }
 
-/** Changes when one of the files does. It follows symbolic links, which Kubernetes swaps to update a secret. */
+/**
+ * Returns a fingerprint that changes whenever one of the files does. Follows symlinks, which Kubernetes swaps to update
+ * a secret.
+ */
 export function stampOfFiles(config: Config): string {
   try {
     const paths = FILES.map((name) => fromLatin1(config.text(name))).filter((path) => path !== '')
@@ -108,7 +114,7 @@ function expiryOf(certificate: X509Certificate): number {
 
 function protocolOptions(config: Config, tls: Tls): SecureContextOptions {
   const protocols = config.text('tls-protocols') || '1.2 1.3'
-  // Node.js has one list for both versions of TLS, and tells the suites of 1.3 by their names.
+  // Node.js uses one cipher list for both TLS versions and recognizes TLS 1.3 suites by name.
   const usual = (isSuite: boolean): string[] =>
     tls.DEFAULT_CIPHERS.split(':').filter((name) => name.startsWith('TLS_') === isSuite)
   const ciphers = [config.text('tls-ciphersuites') || usual(true), config.text('tls-ciphers') || usual(false)]
@@ -136,7 +142,7 @@ function readSmallFile(path: string): string {
   return readFileSync(path, 'latin1')
 }
 
-/** node:tls would skip a damaged certificate of a CA without a word. */
+/** Parses every certificate explicitly, because node:tls silently skips corrupt CA certificates. */
 function certificatesIn(text: string): X509Certificate[] {
   const blocks = text.match(PEM_CERTIFICATE)
   if (blocks === null) throw new Error('it contains no certificate in PEM format')

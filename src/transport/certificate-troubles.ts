@@ -1,5 +1,5 @@
 /**
- * Certificate troubles [Rule]: what the log and the doctor say about the certificate of a node.
+ * Diagnoses problems with a node's certificate, for the log and the `doctor` command.
  */
 import type { X509Certificate } from 'node:crypto'
 
@@ -10,9 +10,9 @@ const REPLACE = 'Replace the file: the node reloads it without a restart.'
 export interface CertificateFacts {
   readonly certificate: X509Certificate
   readonly startsMs: number
-  /** When the first of the certificates in tls-cert-file expires. */
+  /** Earliest expiry among the certificates in tls-cert-file. */
   readonly expiresMs: number
-  /** When the last CA expires; Infinity: there is none. */
+  /** Latest expiry among the CAs, or Infinity if there are none. */
   readonly authoritiesExpireMs: number
 }
 
@@ -22,7 +22,10 @@ export interface CertificateTrouble {
   readonly advice: string
 }
 
-/** `reloadProblem`: why newer files are not in use. `announced`: the name and the address that clients get, each empty if unknown. */
+/**
+ * `reloadProblem` is the reason newer files are not in use. `announced` holds the name and address advertised to
+ * clients, each empty if unknown.
+ */
 export function certificateTroubles(
   facts: CertificateFacts,
   reloadProblem: string,
@@ -48,7 +51,7 @@ export function certificateTroubles(
 
 export function expiryTroubles(facts: CertificateFacts, nowMs: number): CertificateTrouble[] {
   const { authoritiesExpireMs, expiresMs, startsMs } = facts
-  // A program renews certificates for a few days, usually after two thirds of their life. Until then all is well.
+  // Short-lived certificates are typically auto-renewed after two thirds of their lifetime, so do not warn before that.
   const ends = [
     ['the certificate in tls-cert-file', expiresMs, Math.min(WARNING_MS, (expiresMs - startsMs) / 4)],
     ['the last CA in tls-ca-cert-file', authoritiesExpireMs, WARNING_MS],

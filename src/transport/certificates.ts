@@ -1,6 +1,6 @@
 /**
- * Certificates [Adapter]: the credentials that a node uses now. They are replaced when their files or directives change, but never
- * by broken ones. Connections that are open keep the credentials of their handshake.
+ * Holds a node's current TLS credentials and reloads them when the files or directives change, unless the new ones are
+ * invalid. Open connections keep the credentials from their handshake.
  */
 import type { Config } from '../config/index.ts'
 import { tlsRows } from '../config/tls-rows.ts'
@@ -15,10 +15,10 @@ import {
 } from './certificate-files.ts'
 import { DAY_MS, expiryTroubles } from './certificate-troubles.ts'
 
-/** Polling works on every file system and through every symbolic link. Watching does not. */
+/** Unlike file watching, polling works on every file system and through symlinks. */
 const LOOK_MS = 1000
 
-/** Undefined if the node has no use for certificates. Rejects if it needs them and they are broken. */
+/** Resolves to undefined if the node needs no certificates. Rejects if it needs them and they are invalid. */
 export async function openCertificates(
   config: Config,
   log: Log,
@@ -37,7 +37,7 @@ export async function openCertificates(
 export class Certificates {
   readonly tls: Tls
   current: Credentials
-  /** Why the files that are there now are not in use; empty if they are. */
+  /** Why the files currently on disk are not in use; empty if they are. */
   problem = ''
   readonly #config: Config
   readonly #log: Log
@@ -60,14 +60,14 @@ export class Certificates {
     )
   }
 
-  /** Calls `listener` each time that `current` has been replaced. */
+  /** Calls `listener` whenever `current` is replaced. */
   onReload(listener: () => void): void {
     this.#listeners.push(listener)
   }
 
   look(nowMs: number): void {
     const failure = stampOfFiles(this.#config) === this.#stamp ? '' : (this.#reload(nowMs) ?? '')
-    // A key and its certificate are often replaced one after the other. So a failure counts when it is seen twice.
+    // A key and its certificate are often not replaced atomically, so report a failure only when it is seen twice.
     if (failure === '') this.problem = ''
     else if (failure === this.#lastFailure && failure !== this.problem) {
       this.problem = failure
@@ -82,7 +82,7 @@ export class Certificates {
     }
   }
 
-  /** Returns why the old credentials stay. */
+  /** Returns an error message if the old credentials remain in use. */
   #reload(nowMs: number): string | undefined {
     const stamp = stampOfFiles(this.#config)
     const next = readCredentials(this.#config, this.tls)

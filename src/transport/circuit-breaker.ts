@@ -1,23 +1,23 @@
 /**
- * Circuit breaker [Machine]: whether to send requests to a peer that is alive but no longer
- * replies to them. (A link on which the peer is silent is closed instead.)
+ * Circuit breaker for a peer that is alive but no longer replies to requests. (If the peer is completely silent, the
+ * link is closed instead.)
  *
- * The circuit opens after several missed deadlines in a row with no reply in time for a while.
- * Then requests fail at once, so that no client waits for the full deadline. Only a probe goes out
- * now and then, after longer and longer waits. Any reply in time closes the circuit.
+ * The circuit opens after several consecutive timeouts and a period with no timely reply. Requests then fail
+ * immediately, so clients do not wait for the full deadline. Occasional probes are let through with exponential
+ * backoff. Any timely reply closes the circuit.
  */
 import { type BackoffLimits, backoffMs } from './backoff.ts'
 
 export interface BreakerLimits {
   /** Missed deadlines in a row that open the circuit. */
   readonly deadlinesMax: number
-  /** The circuit opens only after this long without any reply: requests that were lost together count as one failure. */
+  /** Minimum time without a reply before the circuit opens, so a single burst of lost requests does not trip it. */
   readonly quietMs: number
   /** Time between two probes while the circuit is open. */
   readonly backoff: BackoffLimits
 }
 
-/** `probing`: open, and one request is on its way as a probe. */
+/** `probing` is the half-open state: one probe request is in flight. */
 export type Circuit = 'closed' | 'open' | 'probing'
 
 export class Breaker {
@@ -35,7 +35,7 @@ export class Breaker {
     this.#repliedAtMs = nowMs
   }
 
-  /** Takes the permission to send one request. While the circuit is open, that request is the probe. */
+  /** Returns true if a request may be sent. While the circuit is open, that request is the probe. */
   tryAcquire(nowMs: number): boolean {
     if (this.circuit === 'closed') return true
     if (nowMs < this.#probeAtMs) return false
@@ -44,7 +44,7 @@ export class Breaker {
     return true
   }
 
-  /** The peer has replied, if only with a refusal. */
+  /** Records a timely reply, including a refusal. */
   onAnswer(nowMs: number): void {
     this.#repliedAtMs = nowMs
     this.#deadlinesCount = 0
@@ -52,13 +52,16 @@ export class Breaker {
     this.circuit = 'closed'
   }
 
-  /** A reply came after its deadline. The peer is slow but working, and may be fast again at any moment: probe it soon. */
+  /**
+   * Records a reply that missed its deadline. The peer is slow but working and may recover at any time, so probe it
+   * soon.
+   */
   onLateAnswer(nowMs: number): void {
     this.#opensCount = 0
     this.#probeAtMs = Math.min(this.#probeAtMs, nowMs + this.#limits.backoff.firstMs)
   }
 
-  /** A reply missed its deadline. True: the circuit has just opened. */
+  /** Records a timeout. Returns true if this opened the circuit. */
   onDeadline(nowMs: number): boolean {
     this.#deadlinesCount++
     if (this.circuit === 'probing') this.circuit = 'open'

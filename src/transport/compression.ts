@@ -1,16 +1,17 @@
 /**
- * Compression [Rule]: a frame whose long values are compressed, for links between data centres.
+ * Compresses the large values in a frame, for links between data centers.
  *
- *   { u32 length | plain bytes | u32 length of a value | u32 length | the value, by deflate }* | u32 length | plain bytes
+ *   { u32 length | plain bytes | u32 value length | u32 length | deflated value }* | u32 length | plain bytes
  *
- * The pieces give the whole frame again, without its own length. Encryption does not hide lengths, and the length of compressed
- * bytes tells how alike they are (CRIME). So each value is compressed alone: with no key, no other value and no dictionary.
+ * Concatenating the expanded chunks restores the frame, without its length prefix. Encryption does not hide lengths,
+ * and compressed length reveals similarity within the input (CRIME). Each value is therefore compressed in isolation,
+ * without its key, other values or a dictionary.
  */
 import { Buffer } from 'node:buffer'
 import { headerLengthBytes } from './frame.ts'
 import type { VerbRow } from './verbs.ts'
 
-/** Calls `onValue` for the values in a body, in their order. It may leave values out, but must never join two. */
+/** Calls `onValue` for the values in a body, in order. May skip values, but must never report two as one. */
 export type FindValues = (body: Buffer, onValue: (start: number, end: number) => void) => void
 
 /** The functions of node:zlib that are needed. */
@@ -21,33 +22,36 @@ export interface Zlib {
 
 export interface Compression {
   readonly zlib: Zlib
-  /** False: only links to nodes of another data centre. */
+  /** If false, only links to other data centers are compressed. */
   readonly isForAllLinks: boolean
   readonly dataCentre: string
   readonly inFrames: ReadonlyMap<VerbRow, FindValues>
-  /** By the verb of the request. */
+  /** Keyed by the request's verb. */
   readonly inReplies: ReadonlyMap<VerbRow, FindValues>
 }
 
-/** For shorter values a call of zlib costs more than the network. */
+/** For shorter values, calling zlib costs more than it saves on the network. */
 export const VALUE_BYTES_MIN = 1024
-/** Of all compressed values of one frame. It limits what a bomb can unfold to, and how long one frame holds the node up. */
+/**
+ * Limit on the total uncompressed size of a frame's compressed values. Bounds decompression bombs and the time one
+ * frame blocks the node.
+ */
 export const VALUES_BYTES_MAX = 8 * 2 ** 20
 
-/** What a node says in its introduction. Empty: no compression. */
+/** The compression offer sent in the handshake. Empty means no compression. */
 export function offerOf(compression: Compression | undefined): string {
   if (compression === undefined) return ''
   return `${compression.isForAllLinks ? 'all' : 'dc'} ${compression.dataCentre}`
 }
 
-/** A link compresses if both nodes want that for it. */
+/** A link is compressed only if both nodes' offers cover it. */
 export function isAgreed(offer: string, otherOffer: string): boolean {
   const [[links, place], [otherLinks, otherPlace]] = [offer.split(' '), otherOffer.split(' ')]
   if (offer === '' || otherOffer === '') return false
   return place !== otherPlace || (links === 'all' && otherLinks === 'all')
 }
 
-/** Undefined: no value has become shorter. */
+/** Returns undefined if no value was worth compressing. */
 export function compressFrame(
   header: Uint8Array,
   body: Buffer,
@@ -78,7 +82,7 @@ export function compressFrame(
   return Buffer.concat(pieces)
 }
 
-/** Undefined: the bytes are malformed, or unfold to more than they say or may. */
+/** Returns undefined if the input is malformed, or expands beyond its declared length or the limit. */
 export function expandFrame(bytes: Buffer, zlib: Zlib): Buffer | undefined {
   const pieces: Buffer[] = []
   let at = 0

@@ -1,18 +1,17 @@
 /**
- * Connection places [Machine]: the connections of a port whose remote side has not identified
- * itself yet. Their number is limited, in total and for each remote address. When all places are
- * taken, the connection that has been idle longest is closed and the new one is accepted: silent
- * connections keep no client or node out. The caller decides which connections are idle.
+ * Limits the number of unauthenticated connections on a port, in total and per remote address. At the limit, the oldest
+ * idle connection is closed to admit the new one, so silent connections cannot lock out clients or nodes. The caller
+ * defines which connections are idle.
  */
 export interface ConnectionPlacesLimits {
   readonly countMax: number
   readonly perHostMax: number
-  /** Extra places beyond `countMax`, for addresses that the node knows. */
+  /** Additional connections allowed beyond `countMax` for known addresses. */
   readonly knownCountMax: number
 }
 
 export class ConnectionPlaces<Guest> {
-  /** Connections closed to make room; new connections refused because no other one was idle. */
+  /** Idle connections evicted, and new connections refused because none was idle. */
   readonly counters = { displaced: 0, refused: 0 }
   readonly limits: ConnectionPlacesLimits
   readonly #isIdle: (guest: Guest) => boolean
@@ -21,7 +20,7 @@ export class ConnectionPlaces<Guest> {
   readonly #hosts = new Map<Guest, string>()
   readonly #counts = new Map<string, number>()
 
-  /** `close` is called after the connection has left its place. */
+  /** `close` is called after the connection has been removed from the limiter. */
   constructor(
     limits: ConnectionPlacesLimits,
     isIdle: (guest: Guest) => boolean,
@@ -36,7 +35,7 @@ export class ConnectionPlaces<Guest> {
     return this.#hosts.size
   }
 
-  /** False: reject a new connection from this address. */
+  /** Evicts an idle connection if necessary. Returns false if a new connection from `host` must be rejected. */
   makeRoomFor(host: string, isKnown: () => boolean): boolean {
     const { countMax, knownCountMax, perHostMax } = this.limits
     const ofHost = this.#counts.get(host) ?? 0
@@ -58,7 +57,7 @@ export class ConnectionPlaces<Guest> {
     this.#counts.set(host, (this.#counts.get(host) ?? 0) + 1)
   }
 
-  /** The connection is closed, or its remote side has identified itself. */
+  /** Call when the connection closes or authenticates. */
   leave(guest: Guest): void {
     const host = this.#hosts.get(guest)
     if (host === undefined) return

@@ -1,8 +1,8 @@
 /**
- * Datagram faults [Machine]: drops, delays or cuts off gossip datagrams (UDP) by the same fault
- * settings as the frames of links. A node is down for its peers only when both its links and its
- * datagrams stop, so the two share one set of faults. Datagrams may be lost by nature: a datagram
- * that is cut off is dropped, not held back. Without faults, a datagram costs one comparison.
+ * Fault injection for gossip datagrams (UDP): loss, delay and partitions. Shares its settings with link fault
+ * injection, because peers consider a node down only when both its links and its datagrams stop. Datagrams are
+ * unreliable anyway, so a partition drops them rather than buffering them. With no faults active, the overhead is one
+ * comparison per datagram.
  */
 import type { Faults } from './fault-injection.ts'
 import type { Address } from './wires.ts'
@@ -33,7 +33,7 @@ export class DatagramFaults {
     ports.after(delayMsMin + ports.random() * (delayMsMax - delayMsMin), () => this.#inner(to, copy))
   }
 
-  /** May a datagram from this address be received? */
+  /** Returns false if a datagram from this address must be dropped. */
   hears(from: Address): boolean {
     if (!this.#faults.isOn || !this.#faults.of(from).isCutIn) return true
     this.counters.dropped++

@@ -1,9 +1,12 @@
-/** The incomplete frames that a data node has buffered from all its edge nodes, which are too many to get a long frame each. */
+/**
+ * Limits the total size of partial frames buffered from edge nodes, which are too numerous to allow each a maximum-size
+ * frame.
+ */
 import type { EdgePolicy } from './link-ports.ts'
 
 export class EdgeInput {
   bytes = 0
-  /** Links that were closed for the limit. */
+  /** Links closed for exceeding the limit. */
   closedCount = 0
   readonly #bytesByLink = new Map<EdgeLink, number>()
   readonly #policy: EdgePolicy

@@ -1,17 +1,17 @@
 /**
- * Fault injection [Machine]: faults around any wires, switchable at run time.
+ * Fault injection for any stream transport, switchable at run time.
  *
- * A TCP stream cannot lose bytes, so these faults do what a bad network does to TCP. Bytes are late; or they
- * are held while a direction is cut and arrive afterwards; or a packet is lost, and the stream stalls until TCP
- * has sent it again; or the connection breaks. Without faults, a write costs one comparison.
+ * A TCP stream cannot lose bytes, so these faults mimic what a bad network does to TCP: bytes are delayed, or buffered
+ * during a partition and delivered afterwards; a lost packet stalls the stream until it is retransmitted; or the
+ * connection breaks. With no faults active, the overhead is one comparison per write.
  */
 import { Buffer } from 'node:buffer'
 import type { AcceptWire, Address, LaterPort, MeshPorts, Wire, WireEnd, WireEvents, Wires } from './wires.ts'
 
 export interface Fault {
-  /** Share of the sent packets that are lost, 0 to 1. A datagram vanishes, and a stream stalls. */
+  /** Fraction of outgoing packets lost, from 0 to 1. A loss drops a datagram or stalls a stream. */
   readonly dropShare: number
-  /** Share of the writes at which the connection breaks. */
+  /** Fraction of writes that break the connection. */
   readonly breakShare: number
   readonly delayMsMin: number
   readonly delayMsMax: number
@@ -31,15 +31,18 @@ const noFault: Fault = {
   isCutIn: false,
 }
 
-/** In the list of faults: every peer without a fault of its own. */
+/** Wildcard for all peers without a specific fault setting. */
 export const anyAddress: Address = '*'
 
-/** Above this many held bytes on one wire, the writer must wait. */
+/** Apply backpressure once a stream has buffered this many bytes. */
 const heldBytesMax = 1024 * 1024
-/** How long TCP waits after each loss in a row: first for a tail loss probe (RFC 8985), then a timeout that doubles (RFC 6298). */
+/**
+ * TCP retransmission delay after consecutive losses: first a tail loss probe (RFC 8985), then a doubling timeout (RFC
+ * 6298).
+ */
 const RETRANSMIT_MS = [20, 200, 400, 800, 1600]
 
-/** The faults of one node, by the address on which each peer listens. */
+/** A node's fault settings, keyed by peer listen address. */
 export class Faults {
   readonly counters = { stalls: 0, wiresBroken: 0, writesHeld: 0 }
   readonly ports: FaultPorts
@@ -60,12 +63,12 @@ export class Faults {
     return this.#byAddress.get(address) ?? this.#forAll
   }
 
-  /** All settings: first the one for all other peers, then one for each peer with a fault of its own. */
+  /** Lists the default setting, followed by the per-peer overrides. */
   rows(): (readonly [address: Address, fault: Fault])[] {
     return [[anyAddress, this.#forAll], ...this.#byAddress]
   }
 
-  /** For all peers without a fault of their own. */
+  /** Updates the default for peers without an override. */
   setAll(changes: Partial<Fault>): void {
     this.#forAll = { ...this.#forAll, ...changes }
     this.#onChange()
@@ -81,7 +84,7 @@ export class Faults {
     for (const address of addresses) this.set(address, { isCutOut: true, isCutIn: true })
   }
 
-  /** The node stops towards all its peers, as if its process were stopped; `pause(false)` lets it continue where it was. */
+  /** Blocks traffic to and from all peers, as if the process were suspended. `pause(false)` resumes it. */
   pause(isPaused: boolean): void {
     this.setAll({ isCutOut: isPaused, isCutIn: isPaused })
     for (const address of this.#byAddress.keys()) this.set(address, { isCutOut: isPaused, isCutIn: isPaused })
@@ -114,7 +117,7 @@ export class Faults {
 
   #onChange(): void {
     this.isOn = !isNothing(this.#forAll) || [...this.#byAddress.values()].some((fault) => !isNothing(fault))
-    // Deferred, because ports never call back inside a call.
+    // Deferred, because ports must never invoke callbacks synchronously.
     this.ports.after(0, () => {
       for (const wire of [...this.wires]) wire.onFaultsChanged()
     })
@@ -131,7 +134,7 @@ interface Held {
   readonly dueMs: number
 }
 
-/** Sits between a wire and its listener. */
+/** Proxy between a stream and its listener. */
 class FaultyWire implements Wire, WireEvents {
   readonly faults: Faults
   inner!: Wire
@@ -142,13 +145,13 @@ class FaultyWire implements Wire, WireEvents {
   /** Events that arrived while the incoming direction was cut. */
   readonly #in: (() => void)[]
   #isInnerFull: boolean
-  /** The writer was told to wait. */
+  /** True if the writer is waiting for `onDrain`. */
   #isWaiting: boolean
   #isClosing: boolean
   #isBroken: boolean
   #isEnded: boolean
   #hasTimer: boolean
-  /** How often the first held write was lost, and when it is sent again. */
+  /** How many times the first buffered write was lost, and when it will be retransmitted. */
   #losses = 0
   #retransmitAtMs = 0
 
@@ -191,7 +194,7 @@ class FaultyWire implements Wire, WireEvents {
     return !this.#isWaiting
   }
 
-  /** Delayed writes still leave; writes that are cut off do not. */
+  /** Delayed writes are still sent; writes blocked by a partition are not. */
   close(): void {
     if (this.#isClosing) return
     this.#isClosing = true
@@ -281,7 +284,7 @@ class FaultyWire implements Wire, WireEvents {
     return isTaken
   }
 
-  /** Sends due writes in order. Tells a waiting writer when all have left. */
+  /** Sends due writes in order, and calls `onDrain` for a waiting writer once the queue is empty. */
   #pump(): void {
     if (this.#isEnded || this.faults.of(this.#address).isCutOut) return
     const nowMs = this.faults.ports.monotonicMs()
@@ -311,7 +314,7 @@ class FaultyWire implements Wire, WireEvents {
     })
   }
 
-  /** All writes that are due leave as one packet. If it is lost, they and all later ones wait. */
+  /** All due writes are modeled as one packet. If it is lost, they and all later writes stall. */
   #isStalled(nowMs: number): boolean {
     if (nowMs < this.#retransmitAtMs) return true
     if (this.#out.length === 0 || this.#isInnerFull || this.#out[0]!.dueMs > nowMs) return false

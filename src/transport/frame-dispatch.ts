@@ -1,6 +1,6 @@
 /**
- * Frame dispatch [Rule]: the entry point of every frame of a peer, as commands/dispatch.ts is for the request of a client. The
- * steps below are in the sequence in which a frame passes them. Nothing reaches a part of the node before its shape is checked.
+ * Entry point for every frame from a peer, as commands/dispatch.ts is for client requests. A frame passes through the
+ * numbered steps below in order. No frame reaches a handler before its shape has been validated.
  */
 
 import type { Buffer } from 'node:buffer'
@@ -18,7 +18,7 @@ import { isOpenToEdgeKeys, ownNumberMax, verbs } from './verbs.ts'
 export interface ReceivingLink extends Correspondent {
   readonly isUp: boolean
   readonly farewell: LinkClose
-  /** Dispatches a copy of the frame when the pause allows its kind. */
+  /** Defers a copy of the frame until its kind of input is no longer paused. */
   holdFrame(kind: InputKind, frame: Buffer): void
   onGreeting(number: number, fields: readonly unknown[], header: Buffer): void
   onGoodbye(reason: FarewellReason): void
@@ -27,7 +27,7 @@ export interface ReceivingLink extends Correspondent {
   refuseBytes(error: string): void
 }
 
-/** False: the header is unreadable, so the bytes behind the frame must not be read either. */
+/** Returns false if the frame cannot be decoded, in which case no further bytes may be read. */
 export function dispatchFrame(
   link: ReceivingLink,
   exchange: Exchange,
@@ -37,7 +37,7 @@ export function dispatchFrame(
   isExpanded = false,
 ): boolean {
   const { counters, headers, pause, verbs: handlers } = exchange.context
-  // 1. Decode the header: the number of the verb, the correlation of a request or reply (0: neither), and the fields.
+  // 1. Decode the header: verb number, correlation ID (0 for one-way frames) and fields.
   const headerAt = start + headerLengthBytes
   const view = viewOf(bytes)
   const bodyAt = headerAt + view.getUint16(start)
@@ -54,7 +54,7 @@ export function dispatchFrame(
     link.refuseBytes('a compressed frame that is corrupt, too long or not negotiated')
     return false
   }
-  // 2. While a long script runs, half of its writes may be in the store. A frame that could see them waits (pause.ts).
+  // 2. A long script may have applied only some of its writes. Defer frames that could observe them (pause.ts).
   if (pause.isOn) {
     const kind = (link.isUp ? handlers.rowOf(number)?.kind : undefined) ?? 'data'
     if (pause.holds(kind)) {
@@ -63,19 +63,19 @@ export function dispatchFrame(
     }
   }
   counters.framesIn++
-  // 3. Until the peer has proved who it is, every frame belongs to the handshake.
+  // 3. Until the peer is authenticated, every frame belongs to the handshake.
   if (!link.isUp) {
     link.onGreeting(number, fields, bytes.subarray(headerAt, bodyAt))
     return true
   }
   const error = dispatchVerb(link, exchange, number, correlation, fields, bytes, bodyAt, end)
   if (error !== '') link.refuseBytes(error)
-  // The frame may have ended the last request for which a retiring link stays open. The next flush checks that.
+  // This frame may have completed the last request keeping a retiring link open. The next flush checks for that.
   if (link.farewell.isSaid) exchange.announce()
   return true
 }
 
-/** Returns what is wrong with the frame, or an empty string. */
+/** Returns an error message, or an empty string on success. */
 function dispatchVerb(
   link: ReceivingLink,
   exchange: Exchange,
@@ -87,9 +87,9 @@ function dispatchVerb(
   end: number,
 ): string {
   const { arrival, counters, verbs: handlers } = exchange.context
-  // 4. A reply is checked against the verb of its request, and goes to the callback of that request.
+  // 4. Validate a reply against its request's verb and pass it to the request's callback.
   if (number === verbs.answer.number) return exchange.onAnswer(correlation, fields, bytes, bodyAt, end)
-  // 5. A verb that no part of this node has bound is refused, and the link stays open.
+  // 5. Refuse verbs that have no handler, but keep the link open.
   const row = handlers.rowOf(number)
   const handler = handlers.handlerOf(number)
   if (row === undefined || (number > ownNumberMax && handler === undefined)) {
@@ -97,13 +97,13 @@ function dispatchVerb(
     if (correlation !== 0) exchange.putFailure(correlation, 'refused', 'unknown verb')
     return ''
   }
-  // 6. The key of the peer, the fields and the length of the body must match the row of the verb (verbs.ts).
+  // 6. Check the peer's permissions, the fields and the body length against the verb's definition (verbs.ts).
   if (link.peer.edgeUser !== undefined && !isOpenToEdgeKeys(row))
     return `an edge key (user ${link.peer.edgeUser}) is not permitted to send ${row.name}`
   const isRequest = row.answer !== undefined || number === verbs.failure.number
   if (!areFields(row.fields, fields) || end - bodyAt > row.bodyBytesMax || isRequest !== (correlation !== 0))
     return `malformed ${row.name} frame`
-  // 7. The link serves its own verbs: failure, mesh, fencing-token, ping and goodbye.
+  // 7. Handle the link-level verbs: failure, mesh, fencing-token, ping and goodbye.
   if (handler === undefined) {
     if (number === verbs.failure.number)
       exchange.onFailure(correlation, fields[0] as number, fields[1] as string)
@@ -116,12 +116,12 @@ function dispatchVerb(
     return ''
   }
   if (row.isRoutine !== true) counters.workFrames++
-  // 8. A request is refused if too many requests of this peer are open, or if the peer does not read its replies.
+  // 8. Refuse a request if the peer has too many in flight or is not reading its replies.
   if (correlation !== 0) {
     if (exchange.owed.has(correlation)) return 'duplicate number of a request that is still pending'
     if (!exchange.admitRequest(correlation, row)) return ''
   }
-  // 9. The part that has bound the verb serves the frame. It checks the body, and takes the trace contexts that came before it.
+  // 9. Call the verb's handler, which validates the body and consumes any preceding trace contexts.
   arrival.set(correlation, fields, bytes, bodyAt, end)
   handler(link, arrival)
   arrival.clear()

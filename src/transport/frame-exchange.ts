@@ -1,10 +1,10 @@
 /**
- * Frame exchange [Machine]: the frames of one link in both directions: the output queue, requests
- * that wait for a reply, and replies that this node owes.
+ * Tracks a link's traffic in both directions: the output queue, outgoing requests awaiting a reply, and incoming
+ * requests not yet replied to.
  *
- * All limits of a link are enforced here. Above them new frames are dropped or fail, the peer's
- * requests are refused, and replies that the peer does not read are replaced by failures. This
- * side never stops reading, so two full sides cannot deadlock.
+ * All link limits are enforced here. Beyond them, new frames are dropped or fail, the peer's requests are refused, and
+ * replies that the peer is not reading are replaced by failures. This side never stops reading, so two saturated nodes
+ * cannot deadlock.
  */
 
 import type { Buffer } from 'node:buffer'
@@ -35,7 +35,10 @@ const overheadBytes = 64
 /** Weight of the latest reply in the moving average. */
 const ANSWER_SHARE = 1 / 16
 
-/** Reasons as numbers on the wire. An unknown number counts as `unanswered`: the request may have been executed. */
+/**
+ * Failure reasons, indexed by wire code. An unknown code is treated as `unanswered`: the request may have been
+ * executed.
+ */
 const FAILURES: readonly FailReason[] = ['refused', 'overload', 'unanswered']
 
 export class Exchange {
@@ -43,21 +46,21 @@ export class Exchange {
   readonly output: Output
   readonly pending: PendingRequests
   readonly breaker: Breaker
-  /** Requests of the peer that this node has not replied to yet, with their verbs. */
+  /** Incoming requests that have not been replied to yet, with their verbs. */
   readonly owed: Numbered<VerbRow>
   /** Set if both sides have agreed on it. */
   compression: Compression | undefined
-  /** Moving average of the reply time, pings included. */
+  /** Moving average of reply latency, including pings. */
   answerMs: number
   /** Whether new frames may be queued. */
   isAccepting: boolean
   readonly #link: FlushableLink
-  /** The peer would close the link at a verb that is not for edge keys. */
+  /** With an edge key, sending a restricted verb would make the peer close the link. */
   readonly #hasEdgeKey: boolean
   #isAnnounced: boolean
-  /** The last placement epoch that the peer was told on this link. */
+  /** The last placement epoch sent on this link. */
   #sentEpoch = 0
-  /** The same for the count of taken frames. */
+  /** The value of `context.acceptedCount` when accepted frames were last reported on this link. */
   #sentTakenCount = 0
   /** The serial number of the last fencing token sent on this link. */
   #sentTokenSerial = 0
@@ -118,7 +121,7 @@ export class Exchange {
     this.put(verb, correlation, fields, body, start, end)
   }
 
-  /** A request of the link itself, exempt from all limits. Returns its correlation. */
+  /** Sends a link-level request, exempt from all limits. Returns its correlation ID. */
   forceRequest(verb: VerbRow, fields: readonly unknown[], deadlineMs: number, callback: Callback): number {
     const correlation = this.#awaitAnswer(verb, overheadBytes, deadlineMs, callback)
     this.put(verb, correlation, fields, nothing, 0, 0)
@@ -201,7 +204,7 @@ export class Exchange {
       if (count > sentCount) this.put(verbs.taken, 0, fields, id, 0, id.length)
   }
 
-  /** Registers the link for the flush of this turn, unless its output may wait for more frames. */
+  /** Schedules the link for the next flush, unless its output may be delayed to batch more frames. */
   announce(): void {
     if (this.#isAnnounced || (this.context.isFlushDelayed && this.output.queuedBytes < slabBytes)) return
     this.#isAnnounced = true
@@ -219,7 +222,10 @@ export class Exchange {
     this.announce()
   }
 
-  /** `isExcused`: the peer is busy or this process has paused, so missed deadlines do not count for the circuit breaker. */
+  /**
+   * `isDelayExpected` means the peer is busy or this process was paused, so timeouts do not count toward the circuit
+   * breaker.
+   */
   onTick(nowMs: number, isExcused: boolean): void {
     this.pending.takeExpired(nowMs, this.context.pausableMs(), (request) => {
       if (!isExcused && this.breaker.onDeadline(nowMs)) this.context.counters.circuitsOpened++
@@ -234,7 +240,7 @@ export class Exchange {
     this.owed.clear()
   }
 
-  /** Returns what is wrong with the reply, or an empty string. */
+  /** Returns an error message if the reply is malformed, otherwise an empty string. */
   onAnswer(
     correlation: number,
     fields: readonly unknown[],
@@ -261,7 +267,7 @@ export class Exchange {
     if (request !== undefined) this.context.failRequest(request, FAILURES[reason] ?? 'unanswered', detail)
   }
 
-  /** True: this node owes the peer a reply from now on. False: the request was refused. */
+  /** Returns true if the request was admitted and must be replied to, or false if it was refused. */
   admitRequest(correlation: number, verb: VerbRow): boolean {
     const { counters, limits } = this.context
     if (this.owed.size >= limits.owedCountMax || this.output.queuedBytes > limits.outputBytesMax) {
@@ -273,7 +279,10 @@ export class Exchange {
     return true
   }
 
-  /** Undefined: the request has failed before. Replies to pings do not close the circuit: they only show a living process. */
+  /**
+   * Returns undefined if the request has already failed. Ping replies do not close the circuit, since they only prove
+   * the process is alive.
+   */
   #takePending(correlation: number): PendingRequest | undefined {
     const request = this.pending.take(correlation)
     const nowMs = this.context.ports.monotonicMs()
@@ -335,25 +344,25 @@ interface Parcel {
   view: DataView
   length: number
   framesCount: number
-  /** It leaves when the gate has synced this ticket. */
+  /** The chunk is not sent until the WAL is synced up to this LSN. */
   ticket: number
 }
 
 /**
- * The frames of a link that its wire has not taken yet.
+ * A link's queue of unsent frames.
  *
- * Frames of one turn are written one after another into a shared slab and leave in one write; a
- * long frame gets its own buffer. A parcel, the bytes of one write, always holds complete frames.
- * After a wire has returned false, nothing is written until it has drained.
+ * Frames queued between flushes are packed into a slab and sent in one write; a large frame gets its own buffer. A
+ * chunk (the bytes of one write) always contains whole frames. After a write returns false, nothing more is written
+ * until the socket drains.
  */
 class Output {
-  /** Bytes not yet taken by the wire, including those it holds. */
+  /** Unsent bytes, including those of a write that has not drained. */
   queuedBytes: number
   readonly #context: LinkContext
   readonly #slabs: SlabPool
   /** Oldest first; the last one may still grow. */
   #parcels: Parcel[]
-  /** The wire holds the first parcel and has not drained. */
+  /** True while the socket holds the first chunk and has not drained. */
   #isBlocked: boolean
 
   constructor(context: LinkContext) {
@@ -385,7 +394,7 @@ class Output {
     return total
   }
 
-  /** Copies the frame into the queue, as the last one of the returned parcel. The caller fills in the header. */
+  /** Copies the frame to the end of the returned chunk. The caller fills in the header. */
   append(headerBytes: number, body: Uint8Array, start: number, end: number, ticket: number): Parcel {
     const bytes = prefixBytes + headerBytes + end - start
     const parcel = ticket === 0 ? this.#parcelFor(bytes) : this.#gatedParcelFor(bytes, ticket)
@@ -397,7 +406,10 @@ class Output {
     return parcel
   }
 
-  /** Writes ahead of everything queued: for the handshake, when nothing else may leave. The wire owns `frame` afterwards. */
+  /**
+   * Writes a handshake frame ahead of the queue, which is held until the handshake completes. Takes ownership of
+   * `frame`.
+   */
   writeFirst(wire: Wire, frame: Buffer): void {
     this.queuedBytes += frame.length
     this.#parcels.unshift({
@@ -411,7 +423,7 @@ class Output {
     else this.#isBlocked = true
   }
 
-  /** False: frames wait at the gate. */
+  /** Returns false if frames are waiting for a WAL sync. */
   flush(wire: Wire): boolean {
     let taken = 0
     while (taken < this.#parcels.length && !this.#isBlocked) {
@@ -429,7 +441,7 @@ class Output {
     return this.#isBlocked || this.#parcels.length === 0
   }
 
-  /** The wire has released the first parcel. Returns its length in bytes. */
+  /** Call when the socket has released the first chunk. Returns its length in bytes. */
   onDrain(): number {
     if (!this.#isBlocked) return 0
     this.#isBlocked = false
@@ -438,7 +450,7 @@ class Output {
     return parcel.length
   }
 
-  /** Takes over what another output has queued but not begun to write, behind its own frames. */
+  /** Moves the chunks that `other` has not started writing to the end of this queue. */
   takeFrom(other: Output): void {
     const untouched = other.#parcels.splice(other.#isBlocked ? 1 : 0)
     for (const parcel of untouched) {
@@ -448,7 +460,10 @@ class Output {
     }
   }
 
-  /** Clears the queue. Returns how many frames never left. The wire may still hold their buffers, so they are not reused. */
+  /**
+   * Clears the queue and returns the number of unsent frames. The socket may still reference their buffers, so they are
+   * not reused.
+   */
   drop(): number {
     const count = this.framesCount
     this.#parcels = []
@@ -457,7 +472,7 @@ class Output {
     return count
   }
 
-  /** The frames before this one do not wait longer for it, unless their sync has not begun yet. */
+  /** Starts a new chunk if this frame would make earlier ones wait for an additional sync. */
   #gatedParcelFor(bytes: number, ticket: number): Parcel {
     const { synced, syncing } = this.#context.gate!
     const lastTicket = this.#parcels.at(-1)?.ticket ?? 0

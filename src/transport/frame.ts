@@ -1,10 +1,10 @@
 /**
- * Frame [Machine + rule]: frames on a stream: `u32 length | u16 header length | header | body`,
- * big-endian. The first length counts the bytes after it.
+ * Framing for peer links: `u32 length | u16 header length | header | body`, big-endian. The first length counts the
+ * bytes after it.
  *
- * A frame that lies complete in one chunk is read in place. A frame that spans chunks is gathered into
- * one buffer, so its bytes are copied once. A length is trusted only up to a limit, and memory follows
- * the bytes that have really arrived: above `trustedBytes` the buffer grows fourfold at a time.
+ * A frame contained in one chunk is read in place. A frame that spans chunks is reassembled in one buffer, so its bytes
+ * are copied once. The declared length is trusted only up to `trustedBytes`; beyond that, the buffer grows fourfold at
+ * a time as data actually arrives.
  */
 import { Buffer } from 'node:buffer'
 import { Packr, Unpackr } from 'msgpackr'
@@ -14,22 +14,22 @@ import { giveLarge, takeLarge, viewOf } from '../../resp/index.ts'
 /** The length of a header is sent in 16 bits. */
 const headerBytesMax = 65535
 
-/** The first byte of TLS. No first frame begins with it. */
+/** First byte of a TLS handshake. A valid first frame never starts with it. */
 export const TLS_HANDSHAKE = 0x16
 const lengthBytes = 4
 export const headerLengthBytes = 2
 export const prefixBytes = lengthBytes + headerLengthBytes
 export const bodyBytesMax = 64 * 1024 * 1024
-/** For verbs that carry values: room for a value of 512 MiB, the longest that Redis accepts, and the data sent with it. */
+/** Body limit for verbs that carry values: Redis's maximum value size of 512 MiB, plus accompanying data. */
 export const longBodyBytesMax = 640 * 1024 * 1024
-/** Longest single value or request: leaves room for the data that is sent with it. */
+/** Maximum size of a single value or request, leaving headroom for accompanying data. */
 export const carriedBytesMax = longBodyBytesMax - 16 * 1024 * 1024
-/** Deadlines grow with the length of the body, as on a slow network: 10 MB/s. */
+/** Deadlines are extended by the body's transfer time on a slow network (10 MB/s). */
 export const slowestBytesPerMs = 10_000
-/** The longest frame, without its own length. */
+/** Maximum frame size, excluding the length prefix. */
 export const frameBytesMax = headerLengthBytes + headerBytesMax + longBodyBytesMax
 
-/** Do the bytes fit behind those that wait? One item above the limit is accepted while the others are within it. */
+/** True if `bytes` more can be queued. A single oversized item is accepted as long as the queue is within the limit. */
 export function hasRoomFor(bytes: number, waitingBytes: number, limitBytes: number): boolean {
   return waitingBytes + bytes <= limitBytes || (bytes > limitBytes && waitingBytes <= limitBytes)
 }
@@ -37,7 +37,7 @@ export function hasRoomFor(bytes: number, waitingBytes: number, limitBytes: numb
 const fixedBytes = 7
 const frameBytesMin = headerLengthBytes + fixedBytes
 
-/** Up to this length, the buffer of a frame is allocated at once. */
+/** Up to this length, a frame's buffer is allocated up front. */
 const trustedBytes = 1024 * 1024
 /** A buffer up to this size is kept for the next frame that spans chunks. */
 const keptBytesMax = 256 * 1024
@@ -57,7 +57,10 @@ export function frameOf(header: Uint8Array): Buffer {
 }
 
 export interface FrameSink {
-  /** The frame without its length, valid during the call. False: ignore all bytes after this frame. */
+  /**
+   * Receives a frame without its length prefix, valid only during the call. Return false to discard the remaining
+   * input.
+   */
   onFrame(bytes: Buffer, start: number, end: number): boolean
 }
 
@@ -78,7 +81,7 @@ export class FrameReader {
     return this.#filledBytes
   }
 
-  /** False when a length is impossible: the start of the next frame is unknown, so the stream is lost. */
+  /** Returns false on an invalid length. The stream cannot be resynchronized after that. */
   onBytes(chunk: Buffer, sink: FrameSink, end = chunk.length): boolean {
     let at = 0
     if (this.#filledBytes > 0) {
@@ -144,16 +147,19 @@ export class FrameReader {
   }
 }
 
-/** How deep arrays may lie in each other. */
+/** Maximum nesting depth of arrays. */
 const depthMax = 8
 /** One bit of the flags for each field. */
 const fixedFieldsMax = 8
-/** In place of the count: the fields are one MessagePack array. */
+/** Sentinel field count: the fields are encoded as one MessagePack array. */
 const PACKED = 255
-/** By their length: lists to copy, which hold any kind of value. */
+/** Template arrays to copy, indexed by length. Their elements kind can hold any value. */
 const BLANKS = Array.from({ length: fixedFieldsMax + 1 }, (_, length): unknown[] => Array.from({ length }))
 
-/** The length of a header with these fields, if they are numbers and flags, as in all frequent frames. Else 0. */
+/**
+ * Returns the header length in the fixed-width encoding (numbers and booleans only, as in all frequent frames), or 0 if
+ * it does not apply.
+ */
 export function fixedBytesOf(fields: readonly unknown[]): number {
   if (fields.length > fixedFieldsMax) return 0
   for (let at = 0; at < fields.length; at++)
@@ -161,7 +167,7 @@ export function fixedBytesOf(fields: readonly unknown[]): number {
   return fixedBytes + 8 * fields.length
 }
 
-/** For fields with a result of `fixedBytesOf`. */
+/** Writes a fixed-width header. `fixedBytesOf(fields)` must be nonzero. */
 export function writeFixed(
   into: DataView,
   at: number,
@@ -182,21 +188,21 @@ export function writeFixed(
 }
 
 /**
- * The header of a frame. Correlation 0 marks a frame without a reply.
+ * Encodes and decodes frame headers. Correlation ID 0 marks a one-way frame.
  *
- *   u8 verb | u32 correlation | u8 count  | u8 which fields are flags | f64 for each field
+ *   u8 verb | u32 correlation | u8 count  | u8 mask of boolean fields | f64 for each field
  *   u8 verb | u32 correlation | u8 PACKED | u8 0                      | the fields as one MessagePack array
  *
- * Decoding never throws: before msgpackr runs, gossip's check of MessagePack bytes (`isWellFormed`) has followed all lengths.
+ * Decoding never throws. The gossip library's `isWellFormed` validates all MessagePack lengths before msgpackr runs.
  */
 export class HeaderCodec {
-  /** Of the header that was decoded last. */
+  /** Verb and correlation ID of the most recently decoded header. */
   verb = 0
   correlation = 0
   readonly #packr = new Packr({ useRecords: false })
   readonly #unpackr = new Unpackr({ useRecords: false, int64AsType: 'number', copyBuffers: true })
 
-  /** In a buffer of its own. */
+  /** Encodes a header into a new buffer. */
   encode(verb: number, correlation: number, fields: readonly unknown[]): Buffer {
     const length = fixedBytesOf(fields)
     const packed = length === 0 ? this.#packr.pack(fields) : undefined
@@ -210,7 +216,10 @@ export class HeaderCodec {
     return header
   }
 
-  /** The fields, with copies of all their bytes; undefined: this is no header. `view` shows `bytes`. */
+  /**
+   * Returns the fields, with binary values copied, or undefined if the header is malformed. `view` must cover the same
+   * memory as `bytes`.
+   */
   decode(bytes: Uint8Array, view: DataView, start: number, end: number): unknown[] | undefined {
     if (end - start < fixedBytes) return undefined
     this.verb = view.getUint8(start)
@@ -222,7 +231,7 @@ export class HeaderCodec {
     const fields = BLANKS[count]!.slice()
     for (let i = 0; i < count; i++) {
       const number = view.getFloat64(start + fixedBytes + 8 * i)
-      // V8 keeps a small integer in its place, and any other number in an object.
+      // V8 stores small integers inline but boxes all other numbers.
       fields[i] = (flags & (1 << i)) !== 0 ? number !== 0 : (number | 0) === number ? number | 0 : number
     }
     return fields
@@ -231,7 +240,8 @@ export class HeaderCodec {
   #unpack(bytes: Uint8Array, start: number, end: number): unknown[] | undefined {
     if (!isWellFormed(bytes, start, end, depthMax)) return undefined
     try {
-      // msgpackr adds a property to its input. V8 would then see two kinds of buffers wherever the store reads bytes.
+      // Pass a subarray: msgpackr adds a property to its input, which would make buffer accesses in the store
+      // polymorphic.
       const fields: unknown = this.#unpackr.unpack(bytes.subarray(start, end))
       return Array.isArray(fields) ? fields : undefined
     } catch {

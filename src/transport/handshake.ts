@@ -1,16 +1,17 @@
 /**
- * Handshake [Machine]: identifies the peer at the other end of a link and decides whether to accept it.
+ * The link handshake: identifies and authenticates the peer, and decides whether to accept it.
  *
- *      dialler   hello ------------>            acceptor
- *                      <------------ challenge            each introduces itself, with a nonce
- *                proof ------------>                      the dialler proves the secret first
- *                      <------------ welcome              then the acceptor, so strangers learn nothing to attack
+ *   dialer                acceptor
+ *   hello  ------------>
+ *          <------------  challenge     each side sends its identity and a nonce
+ *   proof  ------------>                the dialer proves knowledge of the secret first,
+ *          <------------  welcome       so an unauthenticated peer gets no proof to attack
  *
- * Each frame is accepted in one state only, and any error ends the handshake. The refused side is
- * told the reason in one word, the same word for every kind of wrong proof. The acceptor sends its
- * names and addresses only to diallers of the same mesh.
+ * Each frame is valid in exactly one state, and any error aborts the handshake. The refused side receives a one-word
+ * reason, which is the same for every kind of invalid proof. The acceptor reveals its names and addresses only to
+ * dialers of the same mesh.
  *
- * The key layouts and the ids of the meshes travel with the proofs, so that only a peer that knows the secret learns them.
+ * Key layouts and mesh IDs are sent with the proofs, so only a peer that knows the secret learns them.
  */
 import { Buffer } from 'node:buffer'
 import { createHmac, timingSafeEqual } from 'node:crypto'
@@ -39,9 +40,9 @@ export interface HandshakeStep {
   /** The link is ready after `send`. */
   readonly isDone?: true
   readonly refusal?: Refusal
-  /** More about the refusal, for the log of this node. */
+  /** Details of the refusal, for the local log. */
   readonly detail?: string
-  /** The reason given by the other side, if the other side refuses. */
+  /** The reason given by the peer, if it refused this node. */
   readonly turnedAway?: string
 }
 
@@ -61,12 +62,12 @@ type Introduction = readonly [
   nonce: Uint8Array,
 ]
 
-/** This side's part in one handshake. */
+/** Local parameters of one handshake. */
 export interface HandshakePart {
   readonly side: Side
-  /** The node that the dialler wants to reach; empty: any node. */
+  /** The node the dialer expects to reach; empty for any node. */
   readonly expectedId: string
-  /** This node's number of the link. */
+  /** The local serial number of the link. */
   readonly serial: number
   readonly nonce: Uint8Array
   readonly meshes: MeshCheck
@@ -79,18 +80,18 @@ const malformed: HandshakeStep = { refusal: 'malformed' }
 
 export class Handshake {
   peer: PeerIdentity | undefined
-  /** The key that both sides prove: the dialler's first one. */
+  /** The key both sides authenticate with: the dialer's first key. */
   key: MeshKey | undefined
-  /** The dialler has a link that works, and replaces it for the sake of a new key. */
+  /** True if the dialer is replacing a working link to switch to a new key. */
   isRenewal = false
   isCompressed = false
   /** The other side's protocol if it differs from ours; for the log. */
   theirProtocol: number
   readonly #self: NodeIdentity
   readonly #part: HandshakePart
-  /** The owner's decision, once the peer has introduced itself. */
+  /** Asks the link's owner whether to accept the peer, once its identity is known. */
   readonly #admits: (peer: PeerIdentity) => Refusal | undefined
-  /** The headers of both introductions, as they were sent. */
+  /** The raw headers of the hello and challenge frames. */
   #hello: Uint8Array
   #challenge: Uint8Array
   #awaited: VerbRow | undefined
@@ -107,7 +108,7 @@ export class Handshake {
     this.#awaited = part.side === 'acceptor' ? verbs.hello : undefined
   }
 
-  /** The first frame of the dialler. */
+  /** Returns the dialer's first frame. */
   onOpen(): Greeting {
     this.#awaited = verbs.challenge
     return { verb: verbs.hello, fields: this.#introduction() }
@@ -150,7 +151,7 @@ export class Handshake {
     let step: HandshakeStep = { isDone: true }
     if (fields[1] !== layout) step = { refusal: 'layout', detail }
     else if (!this.#part.meshes.admits(this.peer!, peerMeshOf(fields.slice(2)))) step = { refusal: 'mesh' }
-    // A refused dialler gets the welcome too: it needs our layout and our mesh for its log.
+    // A refused dialer also gets the welcome, so it can log our key layout and mesh ID.
     if (!isAcceptor) return step
     return { ...step, send: { verb: verbs.welcome, fields: this.#proofFields('acceptor') } }
   }
@@ -188,7 +189,7 @@ export class Handshake {
     if (edgeUser !== undefined && (id.length !== 40 || id !== edgeIdOf(id, edgeUser))) return 'identity'
     if (side === 'acceptor') this.isRenewal = isRenewal
     this.isCompressed = isAgreed(offerOf(this.#self.compression), offer)
-    // The key makes an edge node, whatever the peer says.
+    // A peer with an edge key is an edge node, regardless of what it claims.
     const isEdge = saysEdge || edgeUser !== undefined
     this.peer = { id, birth, address, linkSerial, isEdge, edgeUser, isTracing }
     return this.#admits(this.peer)
@@ -225,14 +226,14 @@ export function meshFields({ demand, meshId, stage }: PeerMesh): unknown[] {
   return [meshId, stage, demand]
 }
 
-/** The fields have been checked. */
+/** The fields must already be validated. */
 export function peerMeshOf([meshId, stage, demand]: readonly unknown[]): PeerMesh {
   return { meshId, stage, demand } as PeerMesh
 }
 
 /**
- * How long a peer may take to identify itself. The time is shorter for a peer that has sent nothing yet: a node that dials has
- * its first frame ready, so a silent connection is a port check or worse. Pauses of this process do not count.
+ * Deadline for a peer to complete the handshake. It is shorter until the first byte arrives: a real node sends its
+ * first frame immediately, so a silent connection is a port probe or an attack. Pauses of this process do not count.
  */
 export class HandshakeDeadline {
   #isSilent = true
@@ -254,7 +255,10 @@ export class HandshakeDeadline {
     this.#endsAtMs += pauseMs
   }
 
-  /** The time for a first byte is over: the place of this connection may be given to another one. */
+  /**
+   * True if the peer has sent nothing or the first-byte window has passed. Such a connection may be evicted to admit
+   * another.
+   */
   isIdle(nowMs: number): boolean {
     return this.#isSilent || nowMs >= this.#endsAtMs - this.#restMs
   }
@@ -264,10 +268,10 @@ export class HandshakeDeadline {
   }
 }
 
-// Proves that a peer knows the mesh secret without sending the secret. The proof is an HMAC-SHA256 over both introductions as
-// they were sent (nonces, ids, births, addresses, names, flags), under a label that names the side. Fresh nonces make a recorded
-// proof worthless; the label does the same for an echoed proof. No third party can change the introductions. The comparison takes
-// the same time however wrong a proof is.
+// Proves knowledge of the mesh secret without sending it. The proof is an HMAC-SHA256 over the raw hello and challenge
+// headers (nonces, IDs, generations, addresses, names, flags) and a label identifying the side. Fresh nonces prevent
+// replay, the label prevents reflection, and the MAC prevents tampering with either header. Proofs are compared in
+// constant time.
 
 type Side = 'dialler' | 'acceptor'
 

@@ -1,14 +1,14 @@
 /**
- * Link close [Machine]: how a link ends without losing anything. Each side says goodbye when it starts no new requests.
- * The reply to a goodbye confirms that everything sent before it has been served. Both sides still reply to the requests
- * they owe. The link may close when both goodbyes are said, ours is answered, and no request waits for a reply.
+ * State of a graceful link close. Each side sends a goodbye when it stops issuing requests. The reply to a goodbye
+ * confirms that everything sent before it has been processed. Both sides still reply to outstanding requests. The link
+ * may close once both goodbyes have been sent, ours has been acknowledged, and no request is outstanding.
  */
 export class LinkClose {
-  /** This node starts no new requests. */
+  /** This node has sent its goodbye and issues no new requests. */
   isSaid: boolean
-  /** The peer has served everything that was sent before our goodbye. */
+  /** The peer has processed everything sent before our goodbye. */
   hasReply: boolean
-  /** The peer starts no new requests. */
+  /** The peer has sent its goodbye and issues no new requests. */
   isHeard: boolean
 
   constructor() {

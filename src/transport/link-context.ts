@@ -1,9 +1,9 @@
 /**
- * Link context [Machine]: what all links of a node share: limits, counters, verbs, buffers, and the work of the current turn.
+ * State shared by all links of a node: limits, counters, verb handlers, buffers and deferred work.
  *
- * Links with output and failed asks wait here for the end of the turn. `flush` then reports the
- * failures - so that no caller is called back inside its own call - and writes the output of each
- * link at once. `wake` asks the owner for that flush, once a turn.
+ * Links with output, and failed requests, are queued here until the end of the current batch of work. `flush` then
+ * delivers the failures (so callbacks never run synchronously) and writes each link's output in one go. `wake` asks the
+ * owner to schedule that flush.
  */
 import { Buffer } from 'node:buffer'
 import { NO_IDENTITY } from '../../gossip/index.ts'
@@ -42,15 +42,15 @@ export interface LinkContextOptions {
   readonly verbs: Verbs
   readonly log: Log
   readonly linkLimits?: Partial<LinkLimits>
-  /** Holds back frames and the ends of links while a long script runs. Default: there is never a pause. */
+  /** Defers frames and link closures while a long script runs. Default: never paused. */
   readonly pause?: Pause
   /** The clock for requests that clients wait for (pausable-clock.ts). Default: the monotonic clock. */
   pausableMs?(): number
-  /** Has the peer reported that it is busy? Default: never. */
+  /** Whether the peer has reported being busy. Default: false. */
   isBusy?(id: string): boolean
-  /** Do heartbeats of the peer arrive? Default: no. */
+  /** Whether heartbeats are arriving from the peer. Default: false. */
   isBeating?(id: string): boolean
-  /** There is something to flush at the end of this turn; not called again until the flush. */
+  /** Requests a call to `flush`. Not called again until that flush has run. */
   wake(): void
   /** A handler or a callback has thrown; its link is closed. */
   onFault(error: unknown): void
@@ -67,10 +67,10 @@ interface Failure {
 }
 
 interface TakenFrame {
-  /** Those of the verb `taken`. */
+  /** Fields of the `taken` verb. */
   readonly fields: [birth: number, number: number]
   readonly id: Buffer
-  /** The value of `takenCount` with this frame. */
+  /** The value of `acceptedCount` after this frame was accepted. */
   count: number
 }
 
@@ -103,26 +103,32 @@ export class LinkContext {
   readonly arrival: Arrival
   readonly reply: Answer
   /**
-   * While true, small output does not wake the owner. It leaves with the next urgent frame of its
-   * link, or when the link is passed to `onOutput`.
+   * While true, small writes do not schedule a flush. They are sent with the link's next urgent frame, or when the link
+   * is passed to `onOutput`.
    */
   isFlushDelayed: boolean
   /** When the next tick is due. */
   tickDueMs = Number.NEGATIVE_INFINITY
   /** The node is idle, so ticks are rare. */
   isIdle = false
-  /** Of this node. No peer may read a frame of this epoch before it knows the epoch (placement-switch.ts). */
+  /**
+   * This node's placement epoch. A peer must learn the epoch before it reads any frame sent in it
+   * (placement-switch.ts).
+   */
   epoch = { number: 0, term: 0 }
-  /** By coordinator. No peer may read a frame before it knows which frames were taken until then (in-doubt-frames.ts). */
+  /**
+   * The last forwarded frame accepted from each coordinator. A peer must learn of it before reading any later frame
+   * (in-doubt-frames.ts).
+   */
   readonly taken = new Map<string, TakenFrame>()
   takenCount = 0
   /** The generation in this node's fencing tokens (routing/forwarding/fencing.ts). */
   fencingGeneration = NO_GENERATION
   /** When this number has changed, each link sends a new token before its next frame. */
   fencingTokenSerial = 0
-  /** Null without a disk. */
+  /** Null if persistence is disabled. */
   gate: OutputGate | null = null
-  /** The links with frames that wait at the gate. */
+  /** Links with frames waiting for a WAL sync. */
   readonly gated = new Set<FlushableLink>()
   readonly pause: Pause
   readonly #options: LinkContextOptions
@@ -173,7 +179,10 @@ export class LinkContext {
     this.gated.clear()
   }
 
-  /** Call it before the requests of the frame run. With a disk a write may outlive the process there, so nothing is told. */
+  /**
+   * Call before executing the frame's requests. Does nothing with persistence enabled, because a write may then survive
+   * the process on disk.
+   */
   noteTaken(id: string, birth: number, number: number): void {
     if (this.gate !== null) return
     let last = this.taken.get(id)
@@ -192,7 +201,7 @@ export class LinkContext {
     return Buffer.from(this.ports.randomBytes(count))
   }
 
-  /** The caller makes sure that a link is registered only once a turn. */
+  /** The caller must register a link at most once per flush. */
   onOutput(link: FlushableLink): void {
     this.#dirty.push(link)
     this.#wake()
@@ -213,12 +222,12 @@ export class LinkContext {
     this.#options.onFault(error)
   }
 
-  /** A flush follows at the end of this turn anyway, so `wake` is not needed. */
+  /** Suppresses `wake` when a flush is already scheduled. */
   expectFlush(): void {
     this.#isAwake = true
   }
 
-  /** The end of a turn: reports failed asks, then writes the queued output of the links. */
+  /** Delivers request failures, then writes the queued output of all links. */
   flush(): void {
     this.#isAwake = true
     const failures = this.#failures
@@ -227,7 +236,7 @@ export class LinkContext {
       this.#failures = []
       for (const { callback, reason, detail } of failures) this.#deliver(callback, reason, detail)
     }
-    // A link may get more output within its flush: that leaves in the next one.
+    // Output queued during a link's flush is sent by the next flush.
     for (let left = this.#dirty.length; left > 0; left--) this.#dirty.shift()?.flush()
     this.#isAwake = false
     if ((this.#failures.length > 0 && !isPaused) || this.#dirty.length > 0) this.#wake()

@@ -1,6 +1,6 @@
 /**
- * Link log [Rule]: what operators are told about one link. Links that open and close are routine, logged at level
- * verbose only. A refused node dials again every few seconds, so its refusal is logged once and then rarely.
+ * Log messages about a link. Opening and closing are routine and logged only at the verbose level. A refused node
+ * redials every few seconds, so refusals are rate-limited.
  */
 import type { Buffer } from 'node:buffer'
 import { splitAddress } from '../../gossip/index.ts'
@@ -10,8 +10,8 @@ import type { CloseReason, Refusal } from './link-ports.ts'
 import { PROTOCOL, verbs } from './verbs.ts'
 
 /**
- * A node that dials its seeds may dial itself, or after a restart the address of its former process. Another mesh has its own line
- * in the log. Edge nodes dial a restarted node before it is ready for them.
+ * Refusals expected in normal operation. A node dialing its seeds may reach itself or, after a restart, the address of
+ * its previous process. A mesh mismatch is logged elsewhere. Edge nodes may dial a restarted node before it is ready.
  */
 const ROUTINE_REFUSALS = ['identity', 'mesh', 'starting']
 
@@ -96,9 +96,9 @@ export class LinkLog {
 }
 
 /**
- * A node on another machine has dialled, and without a mesh-secret only nodes of this machine are
- * accepted. Returns the refusal to send before closing, or undefined. Both the log line and the
- * refusal are rare, so that neither operator is told too often.
+ * Handles a connection from another machine when no mesh-secret is set and only local nodes are accepted. Returns the
+ * refusal frame to send before closing, or undefined. Both the log line and the refusal are rate-limited, to avoid
+ * flooding either node's log.
  */
 export function refusalFor(context: LinkContext, remote: string): Buffer | undefined {
   const { counters, headers, log, ports, repeats } = context
@@ -109,10 +109,10 @@ export function refusalFor(context: LinkContext, remote: string): Buffer | undef
   return frameOf(headers.encode(verbs.refusal.number, 0, ['secret']))
 }
 
-// Why one node does not accept another into its mesh, as log lines for the operators of both. The cause is nearly always a
-// configuration mistake, so each sentence names the mistake and how to fix it. None contains a secret.
+// Log messages that explain a refusal to the operators of both nodes. The cause is almost always a misconfiguration, so
+// each message states the mistake and how to fix it. None contains a secret.
 
-/** What two nodes must have in common to prove the same secret. */
+/** The settings that must match for two nodes to authenticate each other. */
 const SAME_SECRET =
   'Give all nodes the same --mesh-secret (on one machine, and without one, the same --requirepass), --mesh-name and --tls-cluster.'
 
@@ -149,7 +149,7 @@ const OF_THIS_NODE: Readonly<Record<string, string>> = {
 
 export const NO_SECRET = 'this node has no mesh-secret. Give all nodes the same --mesh-secret.'
 
-/** A node or client has dialled this node; `why` is one of the sentences of this file. */
+/** Message for a refused incoming connection. `why` is one of the explanations in this file. */
 export function turnedAwayText(host: string, why: string): string {
   return `${host.replace(/^::ffff:/, '')} tried to join and was refused: ${why}`
 }

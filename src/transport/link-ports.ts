@@ -1,7 +1,6 @@
 /**
- * Link ports [Data]: the inputs and outputs of a link: identity of the peer, arriving frames,
- * results of requests, limits and counters. Handlers and callbacks see one frame at a time through an
- * object that is reused for the next one. So a frame allocates nothing but its fields.
+ * Types at the boundary of a link: peer identity, incoming frames, request outcomes, limits and counters. Handlers and
+ * callbacks receive each frame through a reused object, so only a frame's fields are allocated.
  */
 import { Buffer } from 'node:buffer'
 import type { MeshIdentity } from '../../gossip/index.ts'
@@ -13,19 +12,19 @@ import type { MeshKeys } from './mesh-keys.ts'
 import type { DEMANDS, VerbRow } from './verbs.ts'
 import type { Address } from './wires.ts'
 
-/** How this node introduces itself in every handshake. */
+/** The identity this node presents in every handshake. */
 export interface NodeIdentity {
-  /** What decides where keys lie, as text. Two nodes link only if theirs are equal. */
+  /** Text form of the settings that map keys to slots. Two nodes link only if these match. */
   readonly layout: string
   readonly cluster: string
   readonly id: string
-  /** When the process of this node started: tells a restarted node from its former process. */
+  /** Process start time. Distinguishes a restarted node from its previous process. */
   readonly birth: number
   /** Where the node listens for peers. */
   readonly address: Address
   readonly isEdge: boolean
   readonly isTracing: boolean
-  /** Without a key, peers need no proof. */
+  /** If empty, peers are not authenticated. */
   readonly keys: MeshKeys
   readonly compression?: Compression | undefined
 }
@@ -34,13 +33,16 @@ export interface PeerIdentity {
   readonly id: string
   readonly birth: number
   readonly address: Address
-  /** The peer's own number of this link: of two links dialled by the peer, the one with the higher number is later. */
+  /** The peer's serial number for this link. Orders the links that the peer dialed. */
   readonly linkSerial: number
   /** The peer reads trace contexts (mesh/tracing/). */
   readonly isTracing: boolean
   /** A node without data, whose address may be unreachable or that of another node. */
   readonly isEdge: boolean
-  /** The peer has proved only the edge key of this ACL user, and may do what that user may. Undefined: it is trusted. */
+  /**
+   * The ACL user whose edge key the peer authenticated with, and whose permissions apply. Undefined for a fully trusted
+   * peer.
+   */
   readonly edgeUser: string | undefined
 }
 
@@ -48,16 +50,19 @@ export interface PeerMesh extends MeshIdentity {
   readonly demand: (typeof DEMANDS)[number]
 }
 
-/** Links exist only within one mesh. A node that has no mesh yet may link with any node, and tells its links when it has one. */
+/**
+ * Restricts links to nodes of the same mesh. A node without a mesh may link with any node, and notifies its peers once
+ * it has one.
+ */
 export interface MeshCheck {
   describeTo(peer: PeerIdentity): PeerMesh
-  /** False: the peer is in another mesh. Must not close links within the call. */
+  /** Returns false if the peer belongs to another mesh. Must not close links synchronously. */
   admits(peer: PeerIdentity, mesh: PeerMesh): boolean
 }
 
-/** What a data node allows its edge nodes. The answers may change while a link is up. */
+/** The limits a data node imposes on edge nodes. They may change while a link is up. */
 export interface EdgePolicy {
-  /** Why the edge key of this user is not accepted now; undefined: it is. */
+  /** Returns why this user's edge key is currently refused, or undefined if it is accepted. */
   refusalOf(edgeUser: string): 'user' | 'starting' | undefined
   /** The longest frame that an edge node may send. */
   frameBytesMax(): number
@@ -78,7 +83,7 @@ export const noPeer: PeerIdentity = {
 export const nothing: Buffer = Buffer.alloc(0)
 const noFields: readonly unknown[] = []
 
-/** One frame as its handler sees it; valid during the call. */
+/** An incoming frame, valid only during the handler call. */
 export class Arrival {
   correlation: number
   fields: readonly unknown[]
@@ -112,7 +117,7 @@ export class Arrival {
   }
 }
 
-/** A reply as the asking side sees it; valid during the call. */
+/** A reply to a request, valid only during the callback. */
 export class Answer extends Arrival {
   readonly kind = 'answer'
 }
@@ -128,14 +133,14 @@ export interface Failed {
 
 export type Outcome = Answer | Failed
 
-/** Called exactly once for every request, never inside the call that sends it. */
+/** Called exactly once per request, never synchronously. */
 export type Callback = (outcome: Outcome) => void
 
-/** The other end of a link, as handlers see it. */
+/** The view of a link that verb handlers use. */
 export interface Correspondent {
   readonly peer: PeerIdentity
   readonly fencing: LinkFencing
-  /** False: not sent, and counted. */
+  /** Returns false if the frame was dropped. */
   send(verb: VerbRow, fields: readonly unknown[], body?: Buffer, start?: number, end?: number): boolean
   request(
     verb: VerbRow,
@@ -146,24 +151,24 @@ export interface Correspondent {
     start?: number,
     end?: number,
   ): void
-  /** Call once for every request that arrived; without effect when the link is gone. */
+  /** Call once per incoming request. Has no effect if the link is closed. */
   answer(correlation: number, fields: readonly unknown[], body?: Buffer, start?: number, end?: number): void
-  /** `isOpen`: the request may have been executed in part. */
+  /** Set `mayHaveExecuted` if the request may have been partially executed. */
   fail(correlation: number, detail: string, isOpen?: boolean): void
-  /** Writes what is queued now, and not at the end of this turn. */
+  /** Writes queued output immediately instead of at the next scheduled flush. */
   flush(): void
-  /** True after `flush` if the output leaves only when this round of the event loop ends, as it may with TLS. */
+  /** True after `flush` if the output is buffered until the end of this event loop iteration, as can happen with TLS. */
   readonly holdsOutput?: boolean
 }
 
 /** The object that a link reports to. */
 export interface LinkOwner<Link> {
-  /** The final decision on a peer whose introduction is valid; undefined accepts it. */
+  /** Makes the final decision on a peer that presented a valid identity. Return undefined to accept it. */
   refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined
   onReady(link: Link): void
   /** The peer starts no new requests on this link. */
   onGoodbye(link: Link, reason: FarewellReason): void
-  /** The peer has served everything that was sent before our goodbye. */
+  /** The peer has processed everything sent before our goodbye. */
   onGoodbyeReply(link: Link): void
   /** Called once; no other event follows. */
   onClosed(link: Link, reason: CloseReason): void
@@ -179,9 +184,9 @@ export type Refusal =
   | 'layout'
   | 'mesh'
   | 'capacity'
-  /** The user of the peer's edge key is missing or off. */
+  /** The user of the peer's edge key does not exist or is disabled. */
   | 'user'
-  /** This node has not heard the users of its mesh yet, so it cannot check an edge key. */
+  /** This node has not received the mesh's ACL users yet, so it cannot verify an edge key. */
   | 'starting'
   | 'malformed'
 
@@ -201,7 +206,7 @@ export type CloseReason =
   | 'replaced'
   /** The owner no longer needs the link. */
   | 'dropped'
-  /** The wire ended. */
+  /** The underlying connection ended. */
   | 'closed'
   | 'refused'
   | 'reset'
@@ -211,37 +216,40 @@ export type CloseReason =
 export type FarewellReason = 'duplicate' | 'leaving'
 
 export interface LinkLimits {
-  /** Longest frame before the peer has identified itself. */
+  /** Maximum frame size before the peer is authenticated. */
   greetingFrameBytesMax: number
-  /** Dialling and handshake together. */
+  /** Timeout for dialing plus the handshake. */
   greetingMs: number
-  /** The part of `greetingMs` in which a node that dialled us must send its first byte. */
+  /** The part of `handshakeMs` within which an incoming connection must send its first byte. */
   firstByteMs: number
   /** Pending requests; above this, new ones fail with `overload`. A single one may be longer than `pendingBytesMax`. */
   pendingCountMax: number
   pendingBytesMax: number
-  /** Output that the peer has not taken. Above this, new frames fail or are dropped, and new requests of the peer are refused. */
+  /** Limit on unsent output. Beyond it, new frames fail or are dropped, and the peer's requests are refused. */
   outputBytesMax: number
   /** Above this much output, replies are replaced by failures. */
   answersBytesMax: number
-  /** Requests of the peer that this node has not replied to yet; above this, new ones are refused. */
+  /** Limit on incoming requests not yet replied to. Beyond it, new ones are refused. */
   owedCountMax: number
   /** When to stop sending requests to a peer that is alive but does not reply. */
   breaker: BreakerLimits
-  /** A link pings after hearing nothing for this long. */
+  /** Send a ping after receiving nothing for this long. */
   pingIdleMs: number
-  /** The same on an idle node: half of the time between two ticks, so that only one of two peers pings. */
+  /** Ping threshold on an idle node. Half the tick interval, so that only one of the two peers pings. */
   pingIdleAtRestMs: number
-  /** The same on an idle node that receives the peer's heartbeats: firewalls drop connections that are silent for minutes. */
+  /**
+   * Ping threshold on an idle node that receives the peer's heartbeats. Still needed, because firewalls drop
+   * connections that are idle for minutes.
+   */
   pingBesideBeatsMs: number
   /**
-   * A link that hears nothing for this long while a reply is due is closed. Of the silence before
-   * the ping, at most `pingIdleMs` count. Must exceed `pingIdleMs`.
+   * Close the link if nothing is received for this long while a reply is outstanding. At most `pingIdleMs` of the
+   * silence before the ping counts. Must exceed `pingIdleMs`.
    */
   silenceMs: number
   /** How long a goodbye may wait for its reply. */
   farewellMs: number
-  /** How long a link may go on with a key that was removed: its dialler may be replacing it just now. */
+  /** Grace period for a link whose key was removed, since the dialer may be about to replace it. */
   removedKeyMs: number
   /** A tick that comes this late was delayed by a pause of this process; the pause does not count against the peer. */
   tickGapMs: number
@@ -272,11 +280,11 @@ export function defaultLinkLimits(): LinkLimits {
 export interface LinkCounters {
   framesIn: number
   framesOut: number
-  /** Frames in and out that request work: no replies, pings or routine frames. */
+  /** Frames in either direction that represent work. Excludes replies, pings and routine frames. */
   workFrames: number
   bytesIn: number
   bytesOut: number
-  /** Bytes that compression has kept from being sent. */
+  /** Bytes saved by compression. */
   bytesSaved: number
   linksReady: number
   linksClosed: number
@@ -294,15 +302,15 @@ export interface LinkCounters {
   requestsFailed: Record<FailReason, number>
   /** How often a circuit opened because the peer did not reply. */
   circuitsOpened: number
-  /** Replies to asks that had already failed. */
+  /** Replies to requests that had already failed. */
   lateAnswers: number
-  /** Requests of peers that were refused for lack of room. */
+  /** Incoming requests refused because of overload. */
   requestsRefused: number
   /** Replies that were replaced by a failure because the peer does not read. */
   repliesWithheld: number
   /** One-way frames that were not accepted, and frames of any kind left in the queue of a closed link. */
   framesDropped: number
-  /** Of the one-way frames not accepted, and of the requests that failed at once: those for lack of room. */
+  /** One-way frames dropped, and requests failed immediately, because of backpressure. */
   framesShed: number
   requestsShed: number
 }
@@ -348,12 +356,12 @@ export function newLinkCounters(): LinkCounters {
   }
 }
 
-/** Holds frames back until the disk has what they tell of (mesh/disk.ts). Tickets are numbers of records in the log. */
+/** Holds frames back until the changes they reveal are durable (mesh/disk.ts). All positions are WAL LSNs. */
 export interface OutputGate {
-  /** Frames with tickets up to this one may leave. */
+  /** Frames up to this LSN may be sent. */
   readonly synced: number
-  /** The running sync covers the tickets up to this one. */
+  /** The sync in progress covers records up to this LSN. */
   readonly syncing: number
-  /** For the frame that is being queued. */
+  /** Returns the LSN that the frame being queued must wait for. */
   ticketFor(waitsForDisk: boolean): number
 }

@@ -1,8 +1,9 @@
 /**
- * Link [Machine]: one connection to a peer: the handshake, then frames in both directions until it ends.
+ * One connection to a peer: a handshake, followed by frames in both directions.
  *
- * Frames leave in order and only once. Every request ends exactly once: by a reply, a failure, its deadline or the end of the
- * link. The worst that bytes from a peer can do is to close the link. Frames may be queued while the link is dialled.
+ * Frames are sent in order and at most once. Every request completes exactly once, with a reply, a failure, a timeout
+ * or the link closing. Malformed input can at worst close the link. Frames may be queued while the link is still
+ * connecting.
  */
 import { Buffer } from 'node:buffer'
 import type { InputKind } from '../scheduling/pause.ts'
@@ -32,7 +33,7 @@ export type LinkState = 'opening' | 'greeting' | 'up' | 'closed'
 
 export class Link implements ReceivingLink, WireEvents {
   readonly context: LinkContext
-  /** Who dialled: this node (`to`) or the peer (`from`). */
+  /** `to` if this node dialed, `from` if the peer did. */
   readonly direction: 'to' | 'from'
   /** Unique among all links of this node. */
   readonly serial: number
@@ -47,7 +48,7 @@ export class Link implements ReceivingLink, WireEvents {
   readonly farewell: LinkClose
   readonly deadline: HandshakeDeadline
   readonly fencing = new LinkFencing()
-  /** While true nothing leaves: the frames on an older link to the same peer come first. */
+  /** While true, nothing is sent, so that frames on an older link to the same peer arrive first. */
   #isCorked: boolean
   readonly #exchange: Exchange
   readonly #reader: FrameReader
@@ -101,7 +102,7 @@ export class Link implements ReceivingLink, WireEvents {
     this.#pingCorrelation = 0
   }
 
-  /** Called once, right after the wire was dialled or accepted. */
+  /** Called once, right after the connection is dialed or accepted. */
   start(wire: Wire): void {
     this.#wire = wire
   }
@@ -110,12 +111,12 @@ export class Link implements ReceivingLink, WireEvents {
     return this.state === 'up'
   }
 
-  /** The id that the peer has named, perhaps without a proof so far. */
+  /** The ID the peer claims, which may not be authenticated yet. */
   get namedId(): string | undefined {
     return this.#handshake.peer?.id
   }
 
-  /** True if this node has dialled the link with a key that is no longer its first one. */
+  /** True if this node dialed the link with a key that is no longer its first key. */
   get isOutdated(): boolean {
     return this.direction === 'to' && this.#handshake.key?.id !== this.context.identity.keys.first?.id
   }
@@ -133,17 +134,17 @@ export class Link implements ReceivingLink, WireEvents {
     return this.#wire?.holdsOutput === true
   }
 
-  /** When the last byte of the peer arrived, by the monotonic clock. */
+  /** Monotonic time at which data was last received from the peer. */
   get heardAtMs(): number {
     return this.#timeout.heardAtMs
   }
 
-  /** Whether new frames are accepted, if only into the queue. */
+  /** Whether new frames can be sent or queued. */
   get isUsable(): boolean {
     return this.#exchange.isAccepting
   }
 
-  /** Requests of this node that wait for a reply. */
+  /** Number of outgoing requests awaiting a reply. */
   get waitingCount(): number {
     return this.#exchange.pending.count
   }
@@ -161,7 +162,7 @@ export class Link implements ReceivingLink, WireEvents {
     return this.#exchange.breaker.circuit
   }
 
-  /** Bytes that the peer has not taken yet. */
+  /** Bytes queued but not yet sent. */
   get queuedBytes(): number {
     return this.#exchange.output.queuedBytes
   }
@@ -182,7 +183,7 @@ export class Link implements ReceivingLink, WireEvents {
     if (this.isUp) this.#exchange.sendFencingToken()
   }
 
-  /** `deadlineMs` counts from now; Infinity: wait as long as the link lives. */
+  /** `deadlineMs` is relative to now. Infinity waits until the link closes. */
   request(
     verb: VerbRow,
     fields: readonly unknown[],
@@ -209,7 +210,7 @@ export class Link implements ReceivingLink, WireEvents {
     if (this.state === 'up') this.#exchange.fail(correlation, detail, isOpen)
   }
 
-  /** Says goodbye: no new requests are started, and the link closes when none waits for a reply. */
+  /** Starts a graceful close: sends a goodbye, accepts no new requests, and closes once none is outstanding. */
   retire(reason: FarewellReason): void {
     if (this.state !== 'up' || this.farewell.isSaid) return
     this.farewell.isSaid = true
@@ -240,7 +241,7 @@ export class Link implements ReceivingLink, WireEvents {
     this.#exchange.adopt(other.#exchange)
   }
 
-  /** Closes at once: queued output that the wire still accepts leaves, and every request fails. */
+  /** Closes immediately. Writes as much queued output as the socket accepts and fails all pending requests. */
   close(reason: CloseReason): void {
     if (this.state === 'closed') return
     const wire = this.#wire
@@ -255,12 +256,12 @@ export class Link implements ReceivingLink, WireEvents {
     this.#end(reason)
   }
 
-  /** The peer has shown in another way that it is alive. */
+  /** Resets the silence timer on out-of-band evidence that the peer is alive. */
   onSignOfLife(nowMs: number): void {
     this.#timeout.heardAtMs = nowMs
   }
 
-  /** Writes the output queued in this turn. The link context calls it at the end of the turn. */
+  /** Writes the queued output. Called by `LinkContext.flush`. */
   flush(): void {
     this.#exchange.onFlush()
     this.#write()
@@ -276,7 +277,8 @@ export class Link implements ReceivingLink, WireEvents {
       this.deadline.onPause(gapMs)
     }
     const { pendingBytes } = this.#reader
-    // A long reply may take longer than its deadline to arrive: while its bytes come in, no request expires.
+    // A large reply may take longer than its deadline to arrive, so requests do not time out while one is being
+    // received.
     if (!this.#timeout.isReceivingLong(nowMs, pendingBytes, limits.pingIdleMs)) {
       this.#exchange.onTick(nowMs, hasPaused || this.context.isBusy(this.peer.id))
     }
@@ -309,7 +311,7 @@ export class Link implements ReceivingLink, WireEvents {
       if (!this.#reader.onBytes(chunk, this, length)) this.#refuseLength()
       if (this.peer.isEdge && this.isUp) this.context.edgeInput.update(this, this.#reader.pendingBytes)
     } catch (error) {
-      // First the owner: if it stops the node, nothing more may leave.
+      // Report the fault before closing flushes the output: if the owner stops the node, nothing more may be sent.
       this.context.onFault(error)
       this.close('fault')
     }
@@ -351,14 +353,14 @@ export class Link implements ReceivingLink, WireEvents {
     }
   }
 
-  /** One frame, from the reader. */
+  /** Called by the frame reader. */
   onFrame(bytes: Buffer, start: number, end: number): boolean {
     return dispatchFrame(this, this.#exchange, bytes, start, end) && this.#isOpen()
   }
 
   holdFrame(kind: InputKind, frame: Buffer): void {
     const { pause } = this.context
-    // An unknown sender must not fill the queue. A peer dials again.
+    // An unauthenticated sender must not fill the queue. A real peer will redial.
     if (!this.#isEndHeld) return this.close('deadline')
     const copy = Buffer.from(frame)
     pause.run(kind, () => this.#isOpen() && this.onFrame(copy, 0, copy.length), copy.length)
@@ -367,7 +369,7 @@ export class Link implements ReceivingLink, WireEvents {
     pause.run('data', () => this.#wire?.resume())
   }
 
-  /** Replication reacts to the end of a link, so that end waits for a long script too. */
+  /** Replication reacts to a link closing, so the close is also deferred while a long script runs. */
   get #isEndHeld(): boolean {
     return this.context.pause.isOn && (this.isUp || this.direction === 'to')
   }
@@ -415,7 +417,7 @@ export class Link implements ReceivingLink, WireEvents {
     this.close(refusal)
   }
 
-  /** Sent ahead of everything queued, which may leave only when the peer is identified. */
+  /** Bypasses the output queue, which is held until the peer is authenticated. */
   #greet(greeting: Greeting): void {
     const { verb, fields } = greeting
     const { counters, headers } = this.context
@@ -443,7 +445,7 @@ export class Link implements ReceivingLink, WireEvents {
     this.close('secret')
   }
 
-  /** Between the change of a user and this tick, the handlers already refuse what the user may no longer do. */
+  /** Enforcing this only on ticks is safe, because handlers apply ACL changes immediately. */
   #applyEdgePolicy(): void {
     const { edgePolicy } = this.context
     const { edgeUser } = this.peer
@@ -460,7 +462,7 @@ export class Link implements ReceivingLink, WireEvents {
     )
   }
 
-  /** Pings a quiet peer, and closes the link if a peer owes a reply and stays silent. */
+  /** Pings a quiet peer, and closes the link if it stays silent while a reply is outstanding. */
   #listen(nowMs: number): void {
     const { counters, isIdle, limits } = this.context
     const pingIdleMs = isIdle ? limits.pingIdleAtRestMs : limits.pingIdleMs
@@ -476,7 +478,7 @@ export class Link implements ReceivingLink, WireEvents {
     }
   }
 
-  /** The peer is alive, and the connection has worked recently. */
+  /** True if the peer's heartbeats are arriving and the connection has carried data recently. */
   #isHeardByBeats(nowMs: number): boolean {
     const { limits } = this.context
     return nowMs - this.#timeout.heardAtMs < limits.pingBesideBeatsMs && this.context.isBeating(this.peer.id)
@@ -515,15 +517,15 @@ function ignore(): void {}
 const longFrameBytes = 16 * 1024 * 1024
 
 /**
- * How long a link waits for a silent peer.
+ * Decides when a silent peer has timed out.
  *
- * Silence counts from the last byte received. Of the silence before a ping only a moment counts: idle peers
- * send little, and no link is closed before its peer was pinged. After this node has sent a long frame,
- * silence counts from when the peer had taken it. The limit grows by the time that the queued output needs
- * on a slow network. While a long frame is arriving, the link waits, whatever deadline has passed.
+ * Silence is measured from the last byte received. Only a short part of the silence before a ping counts, because idle
+ * peers send little and a link must not close before its peer has been pinged. After sending a large frame, silence is
+ * measured from when the write drained. The timeout is extended by the time the queued output would take on a slow
+ * network. While a large frame is arriving, request deadlines are not enforced.
  */
 export class LinkTimeout {
-  /** When the last byte of the peer arrived. */
+  /** When data was last received from the peer. */
   heardAtMs: number
   #takenAtMs: number
   #silenceSinceMs = Number.NEGATIVE_INFINITY
@@ -533,12 +535,12 @@ export class LinkTimeout {
     this.#takenAtMs = nowMs
   }
 
-  /** The wire has taken this many bytes of our output. */
+  /** Call when a write of this many bytes has drained. */
   onTaken(bytes: number, nowMs: number): void {
     if (bytes >= longFrameBytes) this.#takenAtMs = nowMs
   }
 
-  /** The peer was pinged, or its heartbeats arrive. Of the silence before, at most `borneMs` count. */
+  /** Counts at most `countedMs` of the silence so far. Call when pinging the peer, or while its heartbeats are arriving. */
   limitSilence(nowMs: number, borneMs: number): void {
     this.#silenceSinceMs = nowMs - borneMs
   }
@@ -556,7 +558,7 @@ export class LinkTimeout {
     return this.quietMs(nowMs) >= silenceMs + queuedBytes / slowestBytesPerMs
   }
 
-  /** Is a long frame arriving? `pendingBytes` of it are here, and the last byte came less than `pauseMs` ago. */
+  /** True if a large frame is partially received (`pendingBytes`) and data last arrived less than `pauseMs` ago. */
   isReceivingLong(nowMs: number, pendingBytes: number, pauseMs: number): boolean {
     return pendingBytes >= longFrameBytes && nowMs - this.heardAtMs < pauseMs
   }

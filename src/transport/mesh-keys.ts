@@ -1,12 +1,12 @@
 /**
- * Mesh keys [Machine + rule]: the keys with which a node proves itself and encrypts. It uses the first one and accepts all, so
- * they can be rotated while the mesh runs.
+ * The keys a node uses for authentication and encryption. It uses the first and accepts all, which allows rotation
+ * without downtime.
  *
- *   secret --scrypt--> root --HKDF--> id | PSK of TLS | proof in the handshake | datagrams | gossip | stored secrets
- *                        `---HKDF(user)--> root of an edge key --HKDF--> PSK of TLS | proof in the handshake
+ *   secret --scrypt--> root --HKDF--> id | TLS PSK | handshake proof | datagrams | gossip | stored secrets
+ *                        `---HKDF(user)--> edge key root --HKDF--> TLS PSK | handshake proof
  *
- * No arrow can be followed backwards: an edge key reveals neither the secret, nor the keys of datagrams, nor the key of another
- * user. Data nodes store no edge keys. They derive one when an edge node names it.
+ * Every derivation is one-way: an edge key does not reveal the secret, the datagram keys or another user's key. Data
+ * nodes do not store edge keys; they derive them on demand when an edge node connects.
  */
 import { Buffer } from 'node:buffer'
 import { createHash, hkdfSync } from 'node:crypto'
@@ -33,12 +33,15 @@ export function edgeKeyOf({ id, root }: MeshKey, edgeUser: string): MeshKey {
   return { id, edgeUser, root: derive(root, `edge ${hashOfUser(edgeUser)}`) }
 }
 
-/** TLS sends it in the clear, so it holds only a hash of the user. */
+/** TLS sends the PSK identity in the clear, so it contains only a hash of the user name. */
 export function pskIdentityOf({ edgeUser, id }: MeshKey): string {
   return edgeUser === undefined ? id : `${id}.${hashOfUser(edgeUser)}`
 }
 
-/** The id of a node with an edge key ends with a hash of its user. So it cannot pose as a data node, or as a node of another user. */
+/**
+ * The ID of a node with an edge key ends with a hash of its user, so it cannot impersonate a data node or another
+ * user's node.
+ */
 export function edgeIdOf(id: string, edgeUser: string): string {
   return id.slice(0, 24) + hashOfUser(edgeUser).slice(0, 16)
 }
@@ -55,7 +58,7 @@ export class MeshKeys {
     this.#all = all
   }
 
-  /** Empty: the mesh has no secret. */
+  /** Empty if the mesh has no secret. */
   get all(): readonly MeshKey[] {
     return this.#all
   }
@@ -72,7 +75,7 @@ export class MeshKeys {
     return this.#all.some((key) => key.id === id)
   }
 
-  /** The key that a dialler has named; undefined: this node does not accept it. */
+  /** Returns the key requested by a dialer, or undefined if this node does not accept it. */
   find(id: string, edgeUser: string | undefined): MeshKey | undefined {
     const key = this.#all.find((one) => one.id === id && one.edgeUser === undefined)
     return key === undefined || edgeUser === undefined ? key : edgeKeyOf(key, edgeUser)

@@ -1,7 +1,7 @@
 /**
- * Numbered [Data]: values by a number that counts up, such as that of a request. A Map allocates its table again and again while
- * entries come and go. Here a value has the place that the last bits of its number name, and only values that outlive many later
- * ones need a Map.
+ * A map keyed by sequence numbers, such as request IDs. A built-in Map keeps reallocating its table as entries come and
+ * go. This one indexes a fixed array by the low bits of the key, and spills to a Map only the values that outlive many
+ * later ones.
  */
 const PLACES = 32
 
@@ -9,7 +9,7 @@ export class Numbered<Value> {
   size = 0
   readonly #numbers = new Float64Array(PLACES)
   readonly #values = new Array<Value | undefined>(PLACES).fill(undefined)
-  /** When each value was added. */
+  /** Insertion order of each value. */
   readonly #orders = new Float64Array(PLACES)
   readonly #displaced = new Map<number, { value: Value; order: number }>()
   #lastOrder = 0
@@ -24,7 +24,7 @@ export class Numbered<Value> {
     return this.get(number) !== undefined
   }
 
-  /** The number must have no value yet. */
+  /** `number` must not already be present. */
   add(number: number, value: Value): void {
     const at = number & (PLACES - 1)
     const other = this.#values[at]
@@ -47,7 +47,7 @@ export class Numbered<Value> {
     return value
   }
 
-  /** A new list, in the order in which the values were added. */
+  /** Returns a new array of the values in insertion order. */
   values(): Value[] {
     const all = [...this.#displaced.values()]
     for (const [at, value] of this.#values.entries())

@@ -1,14 +1,13 @@
 /**
- * Own addresses [Adapter]: whether a remote address belongs to this machine. That is true for
- * loopback and for every address of the machine's own interfaces, which local programs use too:
- * the kernel accepts no packet from outside that claims to come from one of them.
+ * Determines whether a remote address belongs to this machine: loopback, or any local interface address, which local
+ * processes may also connect from. This is safe because the kernel drops external packets with a local source address.
  */
 import { networkInterfaces } from 'node:os'
 import { performance } from 'node:perf_hooks'
 
-/** Interfaces come and go. Reading them takes as long as all other work for a datagram. */
+/** Interfaces can change, but listing them costs as much as all other processing of a datagram, so the list is cached. */
 const READ_AGAIN_MS = 1000
-/** An address that was found is trusted for this long. */
+/** Cache lifetime when the address is in the list. */
 const KNOWN_MS = 10_000
 
 let addresses: ReadonlySet<string> = new Set()

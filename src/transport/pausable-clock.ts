@@ -1,23 +1,23 @@
 /**
- * Pausable clock [Machine]: the clock for requests that clients wait for. It stands still while no peer could have replied.
+ * The clock for deadlines of requests that clients are waiting on. It pauses whenever a peer could not have replied.
  *
- * Redis lets clients wait while it is busy, without an error. So time in which a peer is busy counts for
- * no deadline. Neither does a pause of this process, because replies from that time have yet to be read.
- * A peer limits its busy time itself: after that limit the peer falls silent, and its link is closed.
+ * A busy Redis makes clients wait rather than fail, so time during which a peer is busy does not count toward
+ * deadlines. Nor does a pause of this process, since replies that arrived meanwhile have yet to be read. A peer bounds
+ * its own busy time: beyond that limit it stops sending busy notices and its link is closed.
  */
 
 /** A tick that is later than this was delayed by a pause of this process. */
 const GAP_MS = 250
-/** After such a pause, this process needs a moment to read the replies that have arrived. */
+/** Grace period after such a pause, for reading the replies that have arrived. */
 export const READING_MS = 250
 
 export class PausableClock {
   /** When the next tick is due. */
   tickDueMs = Number.NEGATIVE_INFINITY
   readonly #monotonicMs: () => number
-  /** For how long the clock has stood still in total. */
+  /** Total time the clock has been paused. */
   #heldMs = 0
-  /** The time the clock shows while it stands still. */
+  /** The clock's reading while it is paused. */
   #shownMs: number | undefined
   #standsUntilMs = 0
   #tickedMs: number

@@ -1,12 +1,11 @@
 /**
- * Peer [Machine]: one peer and the links to it: when to dial, and which link new frames take.
+ * Manages the links to one peer: when to dial, and which link carries new frames.
  *
- * There is one current link. When a better link comes up, the current one says goodbye. The new
- * link is corked until the peer has replied to that goodbye. So all frames arrive once and in order
- * across the change, and requests on the old link are answered there. After a failed dial nothing
- * is queued until the peer is reached again: callers learn at once that the peer is unreachable.
+ * There is one current link. When a preferred link comes up, the current one sends a goodbye, and the new link is
+ * corked until the peer acknowledges it. Frames therefore arrive once and in order across the switch, and requests on
+ * the old link get their replies there. The same mechanism renews a link after its dialer rotates keys.
  *
- * The same change renews a link when its dialler has a new first key.
+ * After a failed dial, nothing is queued until the peer is reached again, so callers fail fast.
  */
 import { backoffMs } from './backoff.ts'
 import type { Link } from './link.ts'
@@ -19,14 +18,17 @@ export interface PeerHost {
   readonly selfId: string
   readonly limits: PoolLimits
   readonly ports: MeshPorts
-  /** A new link on its way to `peer.address`, owned by the peer. */
+  /** Starts dialing `peer.address`. The peer owns the returned link. */
   dial(peer: Peer): Link
-  /** A peer known only by its address has identified itself. True: no other peer has that id, so this one takes it. */
+  /**
+   * Called when a peer known only by address has identified itself. Returns true if no other peer had that ID and it
+   * was assigned to this one.
+   */
   onIdentified(peer: Peer, link: Link): boolean
-  /** True if this link to the peer must not come up beside another one. */
+  /** True if this link must be refused because another link to the peer exists. */
   isSurplus(link: Link, id: string): boolean
   onUp(peer: Peer, link: Link): void
-  /** New frames take this link from now on. The peer was up all the time. */
+  /** Called when `link` becomes the current link without the peer going down. */
   onReplaced(peer: Peer, link: Link): void
   onDown(peer: Peer, reason: CloseReason): void
   onUnreachable(peer: Peer, reason: CloseReason): void
@@ -41,18 +43,18 @@ export class Peer implements LinkOwner<Link> {
   id: string
   address: Address
   isMember: boolean
-  /** An edge node is never dialled, and is a peer for as long as it has a link. */
+  /** An edge node is never dialed, and remains a peer only while it has a link. */
   isEdge = false
-  /** It stays when the current link has gone, because a retiring link may still bring requests. */
+  /** Retained after the current link closes, because a retiring link may still deliver requests. */
   edgeUser: string | undefined = undefined
-  /** Since when the peer is, or is not, a member. */
+  /** When `isMember` last changed. */
   sinceMs: number
-  /** The link for new frames: up, or being dialled and queueing frames. */
+  /** The link for new frames: either up, or still connecting and queuing frames. */
   current: Link | undefined
   readonly #host: PeerHost
-  /** Our dial, while another link is in use. */
+  /** An outgoing link that is connecting while another link is in use. */
   #pending: Link | undefined
-  /** Links that said goodbye, each with the corked link that waits for its end. */
+  /** Maps each retiring link to the corked link waiting on it. */
   readonly #retiring: Map<Link, Link | undefined>
   #isUp: boolean
   #isWanted: boolean
@@ -84,13 +86,13 @@ export class Peer implements LinkOwner<Link> {
     return this.current === undefined && this.#pending === undefined && this.#retiring.size === 0
   }
 
-  /** The link for a frame to send now, dialled if necessary; undefined: the peer is unreachable. */
+  /** Returns the link to send on, dialing if necessary, or undefined if the peer is unreachable. */
   link(): Link | undefined {
     const link = this.linkForWaiting()
     return this.#isUp || this.#failuresCount === 0 ? link : undefined
   }
 
-  /** The same for frames that may wait while an unreachable peer is dialled again. */
+  /** Like `link`, for frames that may be queued while an unreachable peer is redialed. */
   linkForWaiting(): Link | undefined {
     this.#isWanted = true
     if (this.current === undefined) this.#dialIfDue(this.#host.ports.monotonicMs())
@@ -106,7 +108,7 @@ export class Peer implements LinkOwner<Link> {
     this.#pending.isRenewal = true
   }
 
-  /** Closes all links at once. */
+  /** Closes all links immediately. */
   drop(): void {
     this.#isWanted = false
     for (const link of [...this.#retiring.keys()]) link.close('dropped')
@@ -114,7 +116,7 @@ export class Peer implements LinkOwner<Link> {
     this.current?.close('dropped')
   }
 
-  /** Starts no new requests, and lets open requests finish. */
+  /** Stops issuing requests and lets in-flight ones finish. */
   leave(): void {
     const { current } = this
     this.#isWanted = false
@@ -149,7 +151,7 @@ export class Peer implements LinkOwner<Link> {
       if (link.peer.birth < current.peer.birth) link.close('replaced')
       else link.retire('duplicate')
     } else if (link.peer.birth > current.peer.birth || (this.isEdge && !link.isRenewal)) {
-      // Otherwise an edge node dials again only when it has given up its link, so no goodbye would be answered there.
+      // Except for renewal, an edge node redials only after abandoning its old link, so a goodbye would get no reply.
       current.close('replaced')
       this.#pending = this.current
       this.#serve(link)
@@ -179,7 +181,8 @@ export class Peer implements LinkOwner<Link> {
 
   onClosed(link: Link, reason: CloseReason): void {
     this.#host.onLinkClosed(link)
-    // If a link is lost in the middle of its renewal, one side would see a change and the other an end. So both see an end.
+    // If a link is lost mid-renewal, one side would see a switch and the other a disconnect. Make both see a
+    // disconnect.
     const isLost = this.#retiring.has(link) && !link.farewell.isHeard
     this.#retiring.get(link)?.uncork()
     this.#retiring.delete(link)
@@ -189,7 +192,7 @@ export class Peer implements LinkOwner<Link> {
     if (this.#pending?.isRenewal) this.#pending.close('dropped')
     this.current = this.#pending
     this.#pending = undefined
-    // After silence, queue nothing until the peer has been heard again.
+    // After a silence timeout, queue nothing until the peer is reached again.
     if (!this.#isUp || reason === 'silent') this.#failuresCount++
     this.#waitBeforeDial(reason)
     if (this.#isUp) this.#onDown(reason)
@@ -221,7 +224,10 @@ export class Peer implements LinkOwner<Link> {
     if (nowMs >= this.#mayDialAtMs && this.#pending === undefined) this.current = this.#host.dial(this)
   }
 
-  /** A closed port mostly means a restart, and the new process must hear of its mesh before it founds one (gossip/calls.ts). */
+  /**
+   * Retries quickly on a closed port. It usually means a restart, and the new process must discover its mesh before it
+   * bootstraps a new one (gossip/calls.ts).
+   */
   #waitBeforeDial(reason: CloseReason): void {
     const { ports, limits } = this.#host
     const failuresCount = reason === 'refused' ? 1 : this.#failuresCount
@@ -231,25 +237,29 @@ export class Peer implements LinkOwner<Link> {
 }
 
 interface Rival {
-  /** Who dialled: this node (`to`) or the peer (`from`). */
+  /** `to` if this node dialed, `from` if the peer did. */
   readonly direction: 'to' | 'from'
-  /** This node's number of the link. */
+  /** The local serial number of the link. */
   readonly serial: number
   readonly peer: { readonly id: string; readonly birth: number; readonly linkSerial: number }
   readonly farewell: { readonly isHeard: boolean }
 }
 
 /**
- * Which of two links to the same peer is kept. Both ends must choose the same link without an exchange. A link to a later process
- * of the peer wins. A link on which the peer has said goodbye loses. If both sides dialled, the dial of the node with the lower
- * id wins. If the same side dialled twice, its later dial wins. Does `fresh`, which has just come up, replace `current`?
+ * Returns true if `candidate`, which has just come up, should replace `current`. Both ends must reach the same decision
+ * without communicating:
+ *
+ * 1. A link to a newer generation of the peer wins.
+ * 2. A link on which the peer has sent a goodbye loses.
+ * 3. If each side dialed one link, the one dialed by the node with the lower ID wins.
+ * 4. If one side dialed both, the later dial wins.
  */
 export function supersedes(fresh: Rival, current: Rival, selfId: string): boolean {
   if (fresh.peer.birth !== current.peer.birth) return fresh.peer.birth > current.peer.birth
   if (current.farewell.isHeard) return true
   const isOurs = fresh.direction === 'to'
   if (fresh.direction === current.direction) {
-    // Compare the dialler's numbers, not which link came up last: that may differ between the two ends.
+    // Compare the dialer's serial numbers. The order in which the links came up may differ between the two ends.
     return isOurs ? fresh.serial > current.serial : fresh.peer.linkSerial > current.peer.linkSerial
   }
   return isOurs === selfId < fresh.peer.id

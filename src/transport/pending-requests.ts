@@ -1,8 +1,8 @@
 /**
- * Pending requests [Machine]: the requests of one link that wait for a reply from the peer.
+ * Tracks the requests on one link that are awaiting a reply.
  *
- * The number of a request is unique among all links of a node, so it can move to another link together with its frame.
- * Deadlines are checked on ticks, and only when the earliest one may have passed. So no request needs a timer of its own.
+ * Correlation IDs are unique across all links of a node, so a request can move to another link along with its frame.
+ * Deadlines are checked on ticks, and only when the earliest may have passed, so requests need no individual timers.
  */
 
 import type { Callback } from './link-ports.ts'
@@ -14,12 +14,12 @@ export interface PendingRequest {
   readonly verb: VerbRow
   readonly bytes: number
   readonly sentAtMs: number
-  /** A point in time; Infinity: wait as long as the link lives. Measured by the pausable clock if the verb `isPausable`. */
+  /** Absolute deadline, on the pausable clock if the verb `isPausable`. Infinity waits until the link closes. */
   readonly deadlineAtMs: number
   readonly callback: Callback
 }
 
-/** Numbers of requests: 1 to 2^32 - 1, then again from 1. */
+/** Generates correlation IDs from 1 to 2^32 - 1, wrapping around. */
 export class Correlations {
   #last: number
 
@@ -37,7 +37,7 @@ export class Correlations {
   }
 }
 
-/** Was `number` given out after `other`? Numbers wrap around, so the one that is less far ahead of the other is the later one. */
+/** True if `number` was issued after `other`, using serial number arithmetic to handle wraparound. */
 export function isAfter(number: number, other: number): boolean {
   return ((number - other) | 0) > 0
 }

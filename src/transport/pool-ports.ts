@@ -1,6 +1,6 @@
 /**
- * Pool ports [Data]: the inputs and outputs of the link pool: limits, events, and the description of
- * a link. Membership (gossip) says who the peers are; the pool reports which of them are reachable.
+ * Types at the boundary of the link pool: limits, events and link descriptions. Membership (gossip) determines who the
+ * peers are; the pool reports which of them are reachable.
  */
 import type { BackoffLimits } from './backoff.ts'
 import type { ConnectionPlacesLimits } from './connection-places.ts'
@@ -14,11 +14,17 @@ export interface MeshMember {
 }
 
 export interface PoolEvents {
-  /** The peer, a member or not, is reachable. `link.peer.birth` tells a restarted peer from its former process. */
+  /**
+   * The peer, member or not, is reachable. `link.peer.generation` distinguishes a restarted peer from its previous
+   * process.
+   */
   onLinkUp(id: string, link: Link): void
   /** Another link has taken over without a gap: no frame was lost. */
   onLinkReplaced?(id: string, link: Link): void
-  /** No link to the peer is left. `isLost`: the peer will not reply: it was silent, or its address reports it gone. */
+  /**
+   * No link to the peer remains. `isLost` means no reply can be expected: the peer timed out, or the connection was
+   * refused or reset.
+   */
   onLinkDown(id: string, isLost: boolean): void
   /** A dial has failed, and the frames queued for it are lost. The id is empty when only the address was known. */
   onUnreachable(address: Address, id: string, wasRefused: boolean): void
@@ -26,7 +32,7 @@ export interface PoolEvents {
 
 export interface PoolLimits {
   readonly backoff: BackoffLimits
-  /** All links together; above this, no more are accepted. */
+  /** Limit on the total number of links. Beyond it, incoming connections are refused. */
   readonly linksCountMax: number
   /** Accepted links whose peers have not identified themselves yet. */
   readonly greetings: ConnectionPlacesLimits

@@ -1,8 +1,9 @@
 /**
- * Pool [Machine]: the links of a node, by peer. Membership (gossip) says who the peers are, and a peer is dialled
- * when there is a frame for it. A node that dials in and passes the handshake is a peer too: a member, or a stranger
- * for a limited time, because nodes that want to join must be heard. Sending to an unreachable peer fails at once.
- * Edge nodes are neither: they are known by their id alone, and have a limit of their own.
+ * A node's pool of links, indexed by peer. Membership (gossip) determines the peers, and each is dialed on demand.
+ * Sending to an unreachable peer fails immediately.
+ *
+ * A node that dials in and completes the handshake also becomes a peer. If it is not a member, it is kept for a limited
+ * time so that it can join. Edge nodes are a separate category: they are known only by ID and have their own limit.
  */
 import type { Buffer } from 'node:buffer'
 import { type MeshIdentity, splitAddress } from '../../gossip/index.ts'
@@ -37,7 +38,7 @@ export interface PoolOptions extends LinkContextOptions {
   readonly limits?: Partial<PoolLimits>
 }
 
-/** Events for a wire that is not accepted. */
+/** No-op listener for a rejected connection. */
 const deaf: WireEvents = { onOpen() {}, onBytes() {}, onDrain() {}, onClosed() {} }
 
 export class Pool implements PeerHost, LinkOwner<Link> {
@@ -46,7 +47,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   readonly limits: PoolLimits
   readonly ports: MeshPorts
   readonly counters = { dials: 0, accepted: 0, turnedDown: 0, dialsFailed: 0, edgesRefused: 0 }
-  /** False while the node loads its disk. */
+  /** False while the node is loading its data from disk. */
   isAccepting = true
   readonly #wires: Wires
   readonly #events: PoolEvents
@@ -98,7 +99,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     }
   }
 
-  /** Another node has dialled us. Returns the listener for the wire. */
+  /** Handles an incoming connection and returns its event listener. */
   accept(wire: Wire, remote: string): WireEvents {
     const host = splitAddress(remote).host
     const hasRoom = this.isAccepting && !this.#isLeaving && this.#links.size < this.limits.linksCountMax
@@ -115,7 +116,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     return link
   }
 
-  /** The link to a peer if it is up right now; otherwise the peer is dialled for later calls. */
+  /** Returns the link to a peer if it is up. Otherwise starts dialing, for later calls. */
   to(id: string): Link | undefined {
     const link = this.#linkTo(id)
     return link?.isUp ? link : undefined
@@ -125,12 +126,15 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     return this.#peers.get(id)?.isUp ?? false
   }
 
-  /** The ACL user of the peer's edge key. Undefined: it has none, or it is not known. So decide access by `isTrusted`. */
+  /**
+   * The ACL user of the peer's edge key. Undefined both for trusted and for unknown peers, so use `isTrusted` for
+   * access checks.
+   */
   edgeUserOf(id: string): string | undefined {
     return this.#peers.get(id)?.edgeUser
   }
 
-  /** True for this node, and for a peer that has proved more than an edge key. A peer that is no longer known is not trusted. */
+  /** True for this node and for peers that authenticated with more than an edge key. Unknown peers are not trusted. */
   isTrusted(id: string): boolean {
     const peer = this.#peers.get(id)
     return peer === undefined ? id === this.selfId : peer.edgeUser === undefined
@@ -142,20 +146,20 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     return link?.isUp ? link.peer.id : undefined
   }
 
-  /** How well the peer replies; undefined: no link to it is up. */
+  /** Health stats of the link to a peer, or undefined if none is up. */
   linkHealth(id: string): Pick<Link, 'circuit' | 'answerMs' | 'queuedBytes' | 'peer'> | undefined {
     const link = this.#peers.get(id)?.current
     return link?.isUp ? link : undefined
   }
 
-  /** Peers that are alive but do not reply. */
+  /** Number of links whose peer is alive but not replying. */
   get openCircuitsCount(): number {
     let count = 0
     for (const link of this.#links) if (link.isUp && link.circuit !== 'closed') count++
     return count
   }
 
-  /** False: not sent. True: queued on a link that is up or being dialled for the first time. */
+  /** Returns true if the frame was queued, on a link that is up or being dialed for the first time. */
   send(
     id: string,
     verb: VerbRow,
@@ -170,7 +174,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     return false
   }
 
-  /** `callback` is called exactly once, at the end of this turn at the earliest. */
+  /** `callback` is called exactly once, no earlier than the next flush. */
   request(
     id: string,
     verb: VerbRow,
@@ -203,13 +207,13 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     return false
   }
 
-  /** The link to the node at this address, dialled if necessary. */
+  /** Returns the link to the node at this address, dialing if necessary. */
   meet(address: Address): Link | undefined {
     const peer = this.#byAddress.get(address) ?? this.#meetAt(address)
     return this.#isLeaving ? undefined : peer?.linkForWaiting()
   }
 
-  /** A link that only finds out whether the node at this address has the same id. It never comes up. */
+  /** Dials only to find out whether the node at this address has the same ID as this one. The link never comes up. */
   probe(address: Address): Link {
     const owner = {
       refusalOf: () => 'capacity' as const,
@@ -238,12 +242,12 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     this.flush()
   }
 
-  /** Called at the end of a turn. */
+  /** Delivers deferred request failures and writes all queued output. */
   flush(): void {
     this.context.flush()
   }
 
-  /** Says goodbye to all peers and starts nothing new; `linksCount` is 0 when all open requests have ended. */
+  /** Closes all links gracefully. `linksCount` reaches 0 once all in-flight requests have completed. */
   leave(): void {
     this.#isLeaving = true
     for (const peer of [...this.#allPeers()]) peer.leave()
@@ -251,19 +255,22 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     this.flush()
   }
 
-  /** Closes all links at once. */
+  /** Closes all links immediately and permanently. */
   close(): void {
     this.#isLeaving = true
     this.closeLinks()
   }
 
-  /** Peers are dialled again when there are frames for them. */
+  /** Closes all links. Peers are redialed on demand. */
   closeLinks(): void {
     for (const link of [...this.#links]) link.close('dropped')
     this.flush()
   }
 
-  /** This node had no mesh, and has one now. A link in its handshake may have said otherwise, so it is told too. */
+  /**
+   * Notifies peers that this node now has a mesh. Includes links still in their handshake, which may already have
+   * reported none.
+   */
   announceMesh(identity: MeshIdentity): void {
     for (const link of this.#links) link.send(verbs.mesh, meshFields({ ...identity, demand: 'none' }))
   }
@@ -273,7 +280,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     for (const link of this.#links) link.sendEpoch()
   }
 
-  /** Edge nodes can be many, so they get the token with their next frame. */
+  /** Skips edge nodes, which can be numerous. They get the token with their next frame. */
   announceFencingToken(): void {
     for (const link of this.#links) if (!link.peer.isEdge) link.sendFencingToken()
   }
@@ -297,7 +304,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     return rows
   }
 
-  // The pool as link owner: for accepted links, until their peers have identified themselves.
+  // LinkOwner implementation, for incoming links that have not completed their handshake.
 
   refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined {
     const known = this.#peers.get(peer.id)
@@ -338,7 +345,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     this.#links.delete(link)
   }
 
-  // The pool as host of its peers.
+  // PeerHost implementation.
 
   dial(peer: Peer): Link {
     this.counters.dials++
@@ -362,7 +369,10 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     return false
   }
 
-  /** An edge node may dial one node as a seed and as a member. That node would close the first link for the second. */
+  /**
+   * An edge node may dial the same node both as a seed and as a member. That node would close the first link in favor
+   * of the second.
+   */
   isSurplus(link: Link, id: string): boolean {
     if (!this.context.identity.isEdge) return false
     return [...this.#links].some((other) => other !== link && other.namedId === id)
@@ -399,7 +409,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     return peer
   }
 
-  /** A peer of which only the address is known; undefined when there are too many strangers. */
+  /** Adds a peer known only by address. Returns undefined if there are too many non-members. */
   #meetAt(address: Address): Peer | undefined {
     if (this.#isLeaving || this.strangersCount >= this.limits.strangersCountMax) return undefined
     const peer = new Peer(this, '', address, false)
@@ -419,7 +429,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     if (this.#byAddress.get(peer.address) === peer) this.#byAddress.delete(peer.address)
   }
 
-  /** Is there a known address at this host: a member, a seed or another peer? */
+  /** True if a member, seed or other peer has an address on this host. */
   #knows(host: string): boolean {
     for (const address of this.#byAddress.keys()) if (splitAddress(address).host === host) return true
     return false
@@ -431,7 +441,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     for (const peer of this.#byAddress.values()) if (peer.id === '') yield peer
   }
 
-  /** Peers outside the membership. */
+  /** Number of peers that are neither members nor edge nodes. */
   get strangersCount(): number {
     let count = 0
     for (const peer of this.#allPeers()) if (!peer.isMember && !peer.isEdge) count++

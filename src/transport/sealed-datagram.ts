@@ -1,11 +1,11 @@
 /**
- * Sealed datagram [Rule]: how datagrams of the bus are encrypted and authenticated, since Node.js has no DTLS. The content is a
- * gossip packet, a busy notice or a probe, and has its own defence against replays.
+ * Authenticated encryption for bus datagrams, since Node.js has no DTLS. The payload (a gossip packet, busy notice or
+ * probe) provides its own replay protection.
  *
- *   "HS" | 2 bytes that name the key | salt 16 | content, by AES-256-GCM | tag 16
+ *   "HS" | key hint 2 | salt 16 | AES-256-GCM ciphertext | tag 16
  *
- * Each datagram has a key of its own, derived from a random salt, as in the AES-GCM-HKDF of Tink. Random nonces under one key
- * would be safe for only 2^32 datagrams of the whole mesh.
+ * Each datagram uses its own key, derived from a random salt as in Tink's AES-GCM-HKDF. Random nonces under a single
+ * key would be safe for only 2^32 datagrams across the whole mesh.
  */
 import { Buffer } from 'node:buffer'
 import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto'
@@ -17,7 +17,7 @@ const NONCE = new Uint8Array(12)
 
 export const CIPHERS = { createCipheriv, createHmac }
 
-/** The busy thread gets this function as text, so it may use nothing but its arguments and JavaScript built-ins. */
+/** Passed to the busy thread as source text, so it may use only its arguments and JavaScript built-ins. */
 export function sealDatagram(
   content: Uint8Array,
   key: Uint8Array,
@@ -39,7 +39,7 @@ export function isSealedDatagram(bytes: Uint8Array): boolean {
   return bytes.length > HEAD_BYTES + TAG_BYTES && bytes[0] === 0x48 && bytes[1] === 0x53
 }
 
-/** Undefined: none of the keys has sealed these bytes. */
+/** Returns the plaintext, or undefined if none of the keys authenticates the datagram. */
 export function openDatagram(bytes: Uint8Array, keys: readonly Uint8Array[]): Buffer | undefined {
   if (!isSealedDatagram(bytes)) return undefined
   for (const key of keys) {
@@ -50,7 +50,7 @@ export function openDatagram(bytes: Uint8Array, keys: readonly Uint8Array[]): Bu
     try {
       return Buffer.concat([content, cipher.final()])
     } catch {
-      // Another key may have the same name.
+      // Another key may have the same two-byte hint.
     }
   }
   return undefined

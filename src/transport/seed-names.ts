@@ -1,42 +1,43 @@
 /**
- * Seed names [Machine]: the configured seeds, and the addresses they stand for at the moment.
+ * Resolves the configured seeds to addresses and keeps them up to date.
  *
- *   10.0.0.1:16379          an address stands for itself
- *   cache-1:16379           a name stands for its first address; until it resolves, for the name itself, which is unreachable
- *   dns://cache:16379       all addresses of a name, in the same order on every node; without a port, this node's bus port
+ *   10.0.0.1:16379       a literal address
+ *   cache-1:16379        the name's first address; until it resolves, the (unreachable) name itself
+ *   dns://cache:16379    all of the name's addresses, sorted; the port defaults to this node's bus port
  *
- * The addresses of a name change, so names are resolved again. This happens often while the node is alone or a peer is
- * missing, as that peer may return at another address. Otherwise names are resolved now and then, for ever: two nodes may
- * each have founded a mesh, and find each other when the name lists both. An answer only ever adds addresses to dial. A name
- * that fails makes no node leave. A node whose seeds cannot be resolved yet waits for them instead of founding its own mesh.
+ * DNS records change, so names are re-resolved. This happens frequently while the node is alone or a peer is missing,
+ * since the peer may return at a new address. Otherwise it continues indefinitely at a low rate, so two nodes that each
+ * bootstrapped a mesh find each other once the name lists both. A lookup only ever adds addresses to dial, and a failed
+ * lookup never removes a node. A node whose seeds do not resolve yet waits instead of bootstrapping its own mesh.
  *
- * A majority of the seeds may found a mesh if no member calls it first (gossip/calls.ts). So while half of the seeds are silent, a
- * member resolves their names several times in the time for which new seeds listen. A node that waits for its mesh does the same
- * while any seed is silent: the names of new pods appear one by one.
+ * A majority of the seeds may bootstrap a mesh unless an existing member contacts them first (gossip/calls.ts). While
+ * half of the seeds are unreachable, members therefore re-resolve several times within the period that new seeds wait
+ * for such contact. A node waiting for its mesh does the same while any seed is unreachable, because DNS records for
+ * new pods appear one by one.
  */
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { Address } from './wires.ts'
 
 export interface SeedPorts extends Pick<Clock, 'monotonicMs' | 'after'> {
-  /** All addresses of a name, or none and the reason. Calls back once, later. */
+  /** Calls back once, asynchronously, with all addresses of a name, or with none and the reason. */
   resolve(name: string, callback: (addresses: readonly string[], why?: string) => void): void
-  /** A name that resolved before fails now, or resolves again. */
+  /** Called when a name starts failing to resolve, and when it recovers. */
   onTrouble(name: string, why: string): void
   onRelief(name: string, addresses: readonly string[]): void
 }
 
 export interface SeedTimings {
-  /** While the node is alone: first wait between two lookups; it doubles each time. */
+  /** Initial lookup interval while the node is alone. Doubles after each lookup. */
   readonly aloneMs: number
-  /** Wait between two lookups while a peer is missing; also the longest wait while alone. */
+  /** Lookup interval while a peer is missing; also the maximum interval while alone. */
   readonly intervalMs: number
-  /** Wait between two lookups while no peer is missing. */
+  /** Lookup interval while no peer is missing. */
   readonly calmMs: number
-  /** How long a missing peer is looked for. */
+  /** How long to keep searching for a missing peer. */
   readonly missedMs: number
   readonly lookMs: number
-  /** Wait between two lookups while silent seeds could found a second mesh, or keep this node waiting. */
+  /** Lookup interval while unreachable seeds could bootstrap a second mesh or keep this node waiting. */
   readonly urgentMs: number
 }
 
@@ -67,7 +68,7 @@ export class SeedNames {
   #isResolving = false
   #lookupMs = Number.NEGATIVE_INFINITY
   #waitMs: number
-  /** The highest number of living nodes so far; with fewer, a node is missing. */
+  /** Peak number of live nodes. A lower count means a node is missing. */
   #most = 0
   #missingSinceMs = 0
   #isStopped = false
@@ -79,7 +80,7 @@ export class SeedNames {
     this.#waitMs = timings.aloneMs
   }
 
-  /** All addresses the seeds stand for now, in the order of the seeds. */
+  /** The current addresses of all seeds, in seed order. */
   get addresses(): Address[] {
     const all = this.#seeds.flatMap(({ host, isSet, port }) => {
       const found = isLiteral(host) ? [host] : (this.#found.get(host) ?? [])
@@ -89,7 +90,7 @@ export class SeedNames {
     return [...new Set(all)]
   }
 
-  /** Resolves every name. `done` is called when all lookups have ended; inside this call only if there are no names. */
+  /** Resolves every name and calls `done` when all lookups have finished (synchronously only if there are no names). */
   lookUp(done: () => void): void {
     const names = [...new Set(this.#seeds.map(({ host }) => host))].filter((host) => !isLiteral(host))
     if (names.length === 0) return done()
@@ -107,7 +108,7 @@ export class SeedNames {
     }
   }
 
-  /** Keeps resolving the names. `changed` gets all addresses whenever they differ from the last ones. */
+  /** Re-resolves periodically and calls `changed` with the full address list whenever it changes. */
   follow(
     aliveCount: () => number,
     changed: (addresses: readonly Address[]) => void,

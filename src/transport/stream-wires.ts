@@ -1,8 +1,8 @@
 /**
- * Stream wires [Adapter]: wires and datagrams over the transport of a program (custom-transport.ts).
+ * Carries links and datagrams over an application-supplied transport (custom-transport.ts).
  *
- * That transport gets copies of all bytes, and is called only from microtasks. So it may deliver at once, even to a node in the same
- * process, and what it throws never passes through a node.
+ * The transport receives copies of all bytes and is called only from microtasks. It may therefore deliver
+ * synchronously, even to a node in the same process, and its exceptions never unwind through node code.
  */
 import { Buffer } from 'node:buffer'
 import type { Duplex } from 'node:stream'
@@ -13,9 +13,9 @@ import { type Encryption, endOf, type ListenOptions } from './tcp.ts'
 import { WireStream } from './wire-stream.ts'
 import type { Address, Wire, WireEnd, WireEvents, Wires } from './wires.ts'
 
-/** Above this many bytes that the stream has not taken, the link waits. */
+/** Apply backpressure to the link above this many unwritten bytes. */
 export const UNWRITTEN_BYTES_MAX = 262_144
-/** A closed wire that cannot send its last bytes is destroyed after this time. */
+/** A closed stream that cannot flush its remaining bytes is destroyed after this time. */
 const LINGER_MS = 1000
 
 export interface BusListener extends Pick<ListenOptions, 'accept' | 'mayEnter' | 'refusalFor'> {
@@ -37,7 +37,7 @@ class StreamWire implements Wire {
     this.#open = open.add(this)
   }
 
-  /** False: the wire has ended meanwhile, or the stream has. */
+  /** Returns false if this connection or the stream has already closed. */
   attach(stream: Duplex): boolean {
     stream.on('error', (error) => this.destroy(endOf(error)))
     this.#stream = stream
@@ -114,7 +114,7 @@ export class StreamWires implements Wires {
     this.#onError = (error) => onError('the custom transport', error)
   }
 
-  /** Without a listener, as on an edge node, all that arrives is dropped. */
+  /** Without a listener, as on an edge node, all incoming traffic is dropped. */
   async open(address: Address, listener: BusListener | undefined): Promise<void> {
     const listenerFor = (from: string): BusListener | undefined => {
       if (isAddress(from)) return this.#endpoint && listener
@@ -150,7 +150,7 @@ export class StreamWires implements Wires {
   }
 
   sendDatagram(to: Address, bytes: Uint8Array): void {
-    // The last datagram of a node that ends still leaves.
+    // Capture the endpoint now, so a stopping node's final datagram is still sent.
     const endpoint = this.#endpoint
     Promise.resolve(Buffer.from(bytes))
       .then((copy) => endpoint?.sendDatagram(to, copy))

@@ -1,8 +1,8 @@
 /**
- * TCP wires [Adapter]: wires over TCP.
+ * TCP transport for peer links.
  *
- * As for clients, all sockets read into one buffer instead of fresh memory per read, and write through a SocketWriter.
- * Connect timeouts, silence and unknown peers are handled by the links.
+ * As with client connections, all sockets read into one shared buffer instead of allocating per read, and write through
+ * a SocketWriter. Connect timeouts, silent peers and authentication are handled by the links.
  */
 import { Buffer } from 'node:buffer'
 import net from 'node:net'
@@ -13,10 +13,10 @@ import { type Guard, unguarded } from '../assertion.ts'
 import { socketIo } from '../tuning/sockets.ts'
 import type { AcceptWire, Address, Wire, WireEnd, WireEvents, Wires } from './wires.ts'
 
-/** The most bytes that one read can bring. */
+/** Maximum size of one read. */
 const readBytes = 262144
 const keepAliveMs = 15000
-/** A closed wire that cannot send its last bytes is destroyed after this time. */
+/** A closed socket that cannot flush its remaining bytes is destroyed after this time. */
 const lingerMs = 1000
 
 export interface ListenOptions {
@@ -26,18 +26,18 @@ export interface ListenOptions {
   readonly accept: AcceptWire
   /** Whether connections from this address are accepted at all. */
   mayEnter?(remoteAddress: string): boolean
-  /** Sent to a peer that is not accepted; undefined: close without a reply. */
+  /** Returns the bytes to send to a rejected peer, or undefined to close without a reply. */
   refusalFor?(remote: string): Buffer | undefined
   onError?(error: unknown): void
 }
 
 export interface Listening {
   readonly port: number
-  /** Accepts no new connections; open wires stay. */
+  /** Stops accepting connections. Existing ones stay open. */
   close(): void
 }
 
-/** Makes wires of sockets that nothing has read from or written to (tls-wires.ts). */
+/** Wraps a new socket, before any reads or writes, in TLS (tls-wires.ts). */
 export interface Encryption {
   dial(socket: Duplex, events: WireEvents): Wire
   accept(socket: Duplex, accept: (wire: Wire) => WireEvents): void
@@ -114,7 +114,7 @@ export class TcpWires implements Wires {
     let wire: TcpWire | undefined
     const reading = this.#reading((chunk, length) => wire?.onRead(chunk, length))
     const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs, ...reading }
-    // Node throws at an invalid port; here it becomes a wire that ends like any other.
+    // Node.js throws on an invalid port. Report it as an ordinary closed connection instead.
     const isPort = port >= 1 && port <= 65535
     const socket = this.#track(isPort ? net.connect({ ...options, host, port }) : new net.Socket().destroy())
     if (this.#encryption !== undefined) return this.#encryption.dial(socket, events)
@@ -149,7 +149,7 @@ export class TcpWires implements Wires {
     return { port, close }
   }
 
-  /** Closes all sockets at once, as the end of the process would. */
+  /** Destroys all sockets immediately, as a process exit would. */
   async destroy(): Promise<void> {
     const closed = (socket: net.Socket) => new Promise((resolve) => socket.destroy().once('close', resolve))
     await Promise.all([...this.#sockets].map(closed))

@@ -1,6 +1,6 @@
 /**
- * TLS listener [Adapter]: a port with TLS for clients or for HTTP. It does the handshakes, checks the certificates of clients,
- * and hands on those that pass. Handshakes have a deadline, and share a limited number of places.
+ * A TLS listener for client or HTTP connections. Performs the handshake, verifies the client certificate, and passes
+ * accepted connections to `onClient`. Handshakes have a deadline and a concurrency limit.
  */
 import { once } from 'node:events'
 import { createServer, type Server, type Socket } from 'node:net'
@@ -18,7 +18,7 @@ export interface HandshakeLimits extends ConnectionPlacesLimits {
   readonly handshakeMs: number
 }
 
-/** A handshake holds up to 100 KB. */
+/** Each handshake uses up to 100 KB of memory. */
 const LIMITS: HandshakeLimits = { countMax: 1024, perHostMax: 768, knownCountMax: 0, handshakeMs: 10_000 }
 
 export interface TlsListenerOptions {
@@ -26,9 +26,9 @@ export interface TlsListenerOptions {
   readonly config: Config
   readonly timers: TimerGroup
   readonly limits?: HandshakeLimits
-  /** True: `onClient` also gets clients without a certificate, and must apply tls-auth-clients itself. */
+  /** If true, `onClient` also receives clients without a certificate and must enforce tls-auth-clients itself. */
   readonly admitsProbes?: boolean
-  /** The reason for a refusal, in the protocol of this port. */
+  /** Formats a refusal as an error in this port's protocol. */
   errorOf(reason: string): string
   onClient(client: TlsClient): void
   readonly onRefused: OnRefused
@@ -45,7 +45,7 @@ interface Handshake {
 export class TlsListener {
   readonly #options: TlsListenerOptions
   readonly #servers: Server[] = []
-  /** By TCP socket. A refused client stays here until it has read why, and closes. */
+  /** Keyed by TCP socket. A refused client stays here until it has read the error and disconnected. */
   readonly #handshakes = new Map<Socket, Handshake>()
   readonly #byEndpoints = new Map<string, Socket>()
   readonly #places: ConnectionPlaces<Socket>
@@ -74,13 +74,13 @@ export class TlsListener {
     }
   }
 
-  /** The clients that were handed on stay. */
+  /** Connections already passed to `onClient` stay open. */
   close(): void {
     for (const server of this.#servers.splice(0)) server.close()
     for (const socket of this.#handshakes.keys()) socket.destroy()
   }
 
-  /** Each has its own key for session tickets, so no ticket outlives a CA that was removed. */
+  /** Each server has its own session ticket key, so no ticket outlives a removed CA. */
   #newTlsServer(): TlsServer {
     const { certificates, config, timers } = this.#options
     // #onSecure refuses bad certificates. node:tls would close the connection without saying why.
@@ -115,7 +115,7 @@ export class TlsListener {
 
   #onFirstBytes(socket: Socket): void {
     const bytes: Buffer | null = socket.read()
-    // A load balancer only checks that the port is open.
+    // Probably a load balancer health check.
     if (bytes === null || socket.destroyed) return void socket.destroy()
     if (bytes[0] !== TLS_HANDSHAKE) return this.#refuse(socket, socket, 'this port needs TLS')
     socket.unshift(bytes)
@@ -131,18 +131,18 @@ export class TlsListener {
       if (config.text('tls-auth-clients') === 'yes' && !admitsProbes)
         return this.#refuse(tcpSocket, socket, NO_CERTIFICATE)
     } else if (!socket.authorized || Date.parse(validTo) < Date.now()) {
-      // OpenSSL does not look at the dates again when a session is resumed.
+      // OpenSSL does not recheck the validity period when a session is resumed.
       const why = socket.authorizationError ?? 'CERT_HAS_EXPIRED'
       return this.#refuse(tcpSocket, socket, `the client certificate is not valid on this node (${why})`)
     }
     this.#forget(tcpSocket)
-    // A certificate with several common names has a list here, and names nobody.
+    // With several common names, CN is an array and maps to no user.
     const hasName = config.text('tls-auth-clients-user') === 'CN' && typeof subject?.CN === 'string'
     const name = hasName ? toLatin1(subject.CN as string) : ''
     onClient({ socket, certificateName: raw === undefined ? undefined : name })
   }
 
-  /** Discards further input: closing a socket with unread input resets it, and the client could lose the text. */
+  /** Discards further input: closing a socket with unread input resets it, and the client could lose the error message. */
   #refuse(tcpSocket: Socket, stream: Socket, reason: string): void {
     this.#report(tcpSocket, reason)
     stream.on('error', () => stream.destroy()).resume()

@@ -1,10 +1,11 @@
 /**
- * TLS wires [Adapter]: TLS 1.3 over the sockets of tcp.ts. Both sides prove a pre-shared key (PSK), or with `tls-cluster yes` a
- * certificate. Each handshake makes a new session key, so a secret that leaks later does not open recorded traffic.
+ * TLS 1.3 for peer links, on top of the sockets from tcp.ts. Both sides authenticate with a pre-shared key (PSK), or
+ * with a certificate under `tls-cluster yes`. Handshakes provide forward secrecy: a secret leaked later cannot decrypt
+ * recorded traffic.
  *
- * A wire exists from the first moment of its socket, so the limits and deadlines of the pool hold for the handshake of TLS too.
- * Each accepted socket has a TLS server of its own. That server knows only the keys and certificates of this moment, and no
- * session of the past: a session ticket is worthless.
+ * The `Wire` is created together with its socket, so the pool's limits and deadlines also cover the TLS handshake. Each
+ * accepted socket gets its own TLS server, which has only the current keys and certificates and cannot resume earlier
+ * sessions.
  */
 import { Buffer } from 'node:buffer'
 import { constants } from 'node:crypto'
@@ -25,14 +26,14 @@ const COMMON = {
   minVersion: 'TLSv1.3',
   maxVersion: 'TLSv1.3',
   secureOptions: constants.SSL_OP_NO_TICKET,
-  // The wire checks the peer itself, before any data: Node.js would close the socket without a reason.
+  // We verify the peer ourselves before any data flows, because Node.js would close the socket without giving a reason.
   rejectUnauthorized: false,
 } as const
-/** Without `ca`, Node.js trusts the public authorities. A PSK does not work with the suite that has SHA-384. */
+/** Without `ca`, Node.js trusts the public CAs. PSKs do not work with the SHA-384 cipher suite. */
 const WITH_PSK = { ...COMMON, ca: [], ciphers: 'TLS_AES_128_GCM_SHA256' }
-/** Up to this much output is copied, so that the caller may reuse its buffer and write on. */
+/** Output up to this size is copied, so the caller can reuse its buffer and keep writing. */
 const COPIED_BYTES_MAX = 256 * 1024
-/** TLS encrypts a whole write at once, into memory of its own. So long writes go in pieces. */
+/** TLS encrypts each write in full into its own buffer, so large writes are split into chunks. */
 const PIECE_BYTES = 1024 * 1024
 
 export class TlsEncryption implements Encryption {
@@ -40,11 +41,11 @@ export class TlsEncryption implements Encryption {
   readonly #keys: MeshKeys
   readonly #certificates: { readonly current: Credentials } | undefined
   readonly #guard: Guard
-  /** All sockets read into this buffer. A record of TLS is never longer. */
+  /** Shared read buffer, sized for the largest TLS record. */
   readonly #chunk = withView(Buffer.allocUnsafeSlow(16384))
   #pskContext: SecureContext | undefined
 
-  /** With `certificates` the keys are not used for TLS. Links still prove them inside it. */
+  /** With `certificates`, the keys are not used for TLS, but the link handshake still verifies them. */
   constructor(
     tls: Tls,
     keys: MeshKeys,
@@ -70,7 +71,7 @@ export class TlsEncryption implements Encryption {
         secureContext === undefined
           ? { secureContext: this.#contextForPsk(), pskCallback }
           : { secureContext }
-      // Nodes are dialled by addresses that change, so a certificate need not name its host. Redis does the same.
+      // Node addresses change, so skip hostname verification, as Redis does.
       const socket = this.#tls.connect({
         ...COMMON,
         ...proof,
@@ -92,7 +93,7 @@ export class TlsEncryption implements Encryption {
     wire.events = accept(wire)
     const onFirstBytes = (bytes: Buffer): void => {
       if (wire.isClosed) return
-      // The length of our first frame begins with 0.
+      // A plaintext hello frame starts with a zero byte (the top byte of its length).
       if (bytes[0] === 0)
         return wire.refuse(raw, this.#failure, 'It sent plaintext, and this node encrypts its links.')
       if (bytes[0] !== TLS_HANDSHAKE) return wire.refuse(raw, 'malformed', '')
@@ -132,7 +133,10 @@ export class TlsEncryption implements Encryption {
     return { ...WITH_PSK, pskCallback }
   }
 
-  /** A server without the PSK can complete the handshake with any certificate. So with a PSK the peer must have shown none. */
+  /**
+   * A server that lacks the PSK could complete the handshake with any certificate, so in PSK mode the peer must not
+   * present one.
+   */
   #admit(wire: TlsWire, socket: TLSSocket): boolean {
     if (wire.isClosed) return false
     const hasCertificate = socket.getPeerCertificate()?.raw !== undefined
@@ -154,13 +158,13 @@ class TlsWire implements Wire {
   events: WireEvents | undefined
   binding: Buffer = nothing
   isClosed = false
-  /** The raw socket belongs to TLS. */
+  /** True once TLS owns the raw socket. */
   isWrapped = false
   /** For the log, if the peer is refused. */
   detail = ''
   readonly #raw: Duplex
   readonly #guard: Guard
-  /** What a failed handshake means. */
+  /** The close reason to report if the handshake fails. */
   readonly #failure: WireEnd
   #socket: TLSSocket | undefined
   #end: WireEnd | undefined
@@ -178,7 +182,10 @@ class TlsWire implements Wire {
     raw.on('close', guard(onClose))
   }
 
-  /** TLS hands a write to the kernel at once, but takes the next one only when this round of the event loop ends. */
+  /**
+   * TLS passes the first write to the kernel immediately, but buffers further ones until the end of the event loop
+   * iteration.
+   */
   get holdsOutput(): boolean {
     return this.#writesCount > 1
   }
@@ -188,7 +195,7 @@ class TlsWire implements Wire {
     const end = endOf(error)
     if (error.code?.startsWith('ERR_SSL') || 'library' in error)
       this.#end ??= isOpen ? 'damaged' : this.#failure
-    // Callers conclude from a reset that the process has ended. But a living peer may end a handshake too.
+    // Callers treat a reset as evidence that the process exited, but a live peer may also abort a handshake.
     else this.#end ??= end === 'reset' && !isOpen ? 'closed' : end
     this.#raw.destroy()
   }
@@ -203,14 +210,14 @@ class TlsWire implements Wire {
     )
   }
 
-  /** Tells a node why, in the first frame that it expects. */
+  /** Sends a refusal frame with the reason and closes the connection. */
   refuse(socket: Duplex, end: WireEnd, detail: string): void {
     this.#end = end
     this.detail = detail
     this.isClosed = true
     if (end !== 'malformed') socket.write(frameOf(new HeaderCodec().encode(verbs.refusal.number, 0, [end])))
     endSocket(socket.resume())
-    // The link must not count the time until the peer has closed as a late handshake.
+    // Report the close now, so waiting for the peer to disconnect is not counted as a handshake timeout.
     const { events } = this
     this.events = undefined
     events?.onClosed(end, detail)

@@ -1,11 +1,14 @@
 /**
- * Verb handlers [Machine]: which handler serves which verb, on all links of a node. A verb has at
- * most one handler; the verbs of the link itself have none.
+ * Registry of verb handlers, shared by all links of a node. Each verb has at most one handler; link-level verbs have
+ * none.
  */
 import type { Arrival, Correspondent } from './link-ports.ts'
 import { ownNumberMax, type VerbRow, verbNumberMax, verbs } from './verbs.ts'
 
-/** The arrival is valid during the call. A handler that replies later keeps its `correlation` and copies the bytes it needs. */
+/**
+ * `frame` is valid only during the call. A handler that replies later must save the `correlation` and copy any bytes it
+ * needs.
+ */
 export type VerbHandler = (from: Correspondent, arrival: Arrival) => void
 
 export class Verbs {

@@ -1,9 +1,9 @@
 /**
- * Verbs [Table]: the messages between peers, one row per verb.
+ * Defines the verbs (message types) of the peer protocol.
  *
- * A row declares what a link must check before a handler sees a frame: its fields, the limit of
- * its body, and the shape of its reply. The part that owns a verb binds a handler to its name, in its constructor.
- * To add a verb, add a row with a new number and call `bind` once.
+ * Each definition declares what a link validates before a handler sees the frame: its fields, its maximum body size and
+ * the shape of its reply. The component that owns a verb binds a handler to its name in its constructor. To add a verb,
+ * define it with an unused number and call `bind` once.
  */
 import {
   type FieldCheck,
@@ -26,29 +26,32 @@ export interface AnswerShape {
 }
 
 export interface VerbRow {
-  /** Unique and below 128; 1 to 15 belong to the link itself. */
+  /** Unique and below 128. 1 to 15 are reserved for link-level verbs. */
   readonly number: number
   readonly name: string
   readonly fields: readonly FieldCheck[]
   readonly bodyBytesMax: number
   /**
-   * Time in which a peer is busy does not count (pausable-clock.ts). For replies that clients wait for, and for replies with whole
-   * entries: a peer needs seconds to encode a long collection, and would need them again at each retry.
+   * The deadline pauses while a peer is busy (pausable-clock.ts). Set for replies that clients wait on, and for replies
+   * with whole entries: encoding a large collection can take seconds, and every retry would repeat that work.
    */
   readonly isPausable?: boolean
-  /** Sent periodically even when nothing happens: an idle node stays idle. */
+  /** Periodic background traffic, which does not count as activity on an idle node. */
   readonly isRoutine?: boolean
-  /** With a disk, the frame and its reply leave only when all changes before them are synced: the receiver builds on them. */
+  /**
+   * With persistence enabled, the frame and its reply are held until all earlier changes are synced, because the
+   * receiver relies on them.
+   */
   readonly waitsForDisk?: boolean
-  /** Decides whether the frame waits for the end of a long script. Default: `data`, it waits. */
+  /** Determines whether the frame is deferred while a long script runs. The default, `data`, is deferred. */
   readonly kind?: InputKind
-  /** A node that has only an edge key may send it. The handler checks the request against the user of that key. */
+  /** May be sent by a node that has only an edge key. The handler checks the request against that key's user. */
   readonly isForEdgeKeys?: boolean
-  /** The shape of its reply; undefined: the verb has no reply. */
+  /** The shape of the reply, or undefined for a one-way verb. */
   readonly answer: AnswerShape | undefined
 }
 
-/** The version of the protocol between nodes. A peer with another one is refused. */
+/** Peer protocol version. Peers with a different version are refused. */
 export const PROTOCOL = 2
 
 export const verbNumberMax = 127
@@ -60,7 +63,7 @@ const proofBytes = 32
 const layoutLengthMax = 3000
 export const detailLengthMax = 200
 
-/** Text for people: any characters, limited length. */
+/** Human-readable text of limited length. */
 const isText =
   (lengthMax: number): FieldCheck =>
   (value) =>
@@ -73,7 +76,7 @@ const long = { bodyBytesMax: longBodyBytesMax, answer: undefined }
 const contexts = { fields: [isCount], bodyBytesMax, answer: undefined }
 const notice = { kind: 'control', bodyBytesMax: 0, answer: undefined } as const
 const values: AnswerShape = { fields: [], bodyBytesMax: longBodyBytesMax }
-/** Entries of a catalog (catalog-sync.ts): the version of its last flush. The reply holds the receiver's digest. */
+/** Catalog entries (catalog-sync.ts). Field: version of the catalog's last flush. Reply: the receiver's digest. */
 const catalog = {
   waitsForDisk: true,
   kind: 'control',
@@ -82,27 +85,33 @@ const catalog = {
   answer: { fields: [isU32], bodyBytesMax: 0 },
 } as const
 
-/** The identity of a node. The protocol stays the first field for ever, so that later protocols can be told from malformed frames. */
+/**
+ * A node's identity. The protocol version must always remain the first field, so future versions can be distinguished
+ * from malformed frames.
+ */
 const introduction: readonly FieldCheck[] = [
   isU32, // protocol
-  isName(64), // name of the mesh
+  isName(64), // mesh name
   isId,
-  isCount, // birth
-  isAddress, // address on which it listens
-  isCount, // its number of this link
-  isText(8), // id of the dialler's key; empty: there is no secret
-  isText(64), // user of its edge key; empty: it has none
+  isCount, // process generation
+  isAddress, // listen address
+  isCount, // sender's serial number for this link
+  isText(8), // ID of the dialer's key; empty without a secret
+  isText(64), // edge key user; empty without an edge key
   isFlag, // whether it is an edge node
   isFlag, // whether it reads trace contexts
-  isFlag, // whether this link is to replace one that still works
-  isText(80), // which links it wants to compress (compression.ts)
+  isFlag, // whether this link replaces one that still works
+  isText(80), // compression offer (compression.ts)
   isNonce,
 ]
-/** What a mesh wants of a node of another one: nothing, that it stops serving, or that it drops its keys and joins (other-meshes.ts). */
+/**
+ * What a mesh requires of a node from another mesh: nothing, to stop serving, or to drop its keys and join
+ * (other-meshes.ts).
+ */
 export const DEMANDS = ['none', 'stop', 'stop-if-unknown', 'dissolve'] as const
 /** The id of the sender's mesh, its stage there, and what it demands of a receiver in another mesh. */
 const mesh: readonly FieldCheck[] = [isCount, isOneOf(...STAGES), isOneOf(...DEMANDS)]
-/** The proof of the secret, which is empty in a mesh without one, the key layout, and the mesh. */
+/** Proof of the secret (empty if there is none), the key layout, and the mesh fields. */
 const proof: readonly FieldCheck[] = [isBytes(proofBytes), isText(layoutLengthMax), ...mesh]
 
 export function isOpenToEdgeKeys({ isForEdgeKeys, number }: VerbRow): boolean {
@@ -112,17 +121,20 @@ export function isOpenToEdgeKeys({ isForEdgeKeys, number }: VerbRow): boolean {
 export const verbs = {
   hello: { number: 1, name: 'hello', fields: introduction, bodyBytesMax: 0, answer: undefined },
   challenge: { number: 2, name: 'challenge', fields: introduction, bodyBytesMax: 0, answer: undefined },
-  /** The dialler's proof. */
+  /** The dialer's proof. */
   proof: { number: 3, name: 'proof', fields: proof, bodyBytesMax: 0, answer: undefined },
   /** The acceptor's proof. */
   welcome: { number: 4, name: 'welcome', fields: proof, bodyBytesMax: 0, answer: undefined },
   /** Why the handshake was refused. */
   refusal: { number: 5, name: 'refusal', fields: [isName(32)], bodyBytesMax: 0, answer: undefined },
-  /** The sender starts nothing new on this link. The reply confirms that everything sent before has been served. */
+  /**
+   * The sender will issue no new requests on this link. The reply confirms that everything sent earlier has been
+   * processed.
+   */
   goodbye: { number: 6, name: 'goodbye', fields: [isName(32)], bodyBytesMax: 0, answer: empty },
-  /** Fields and body are declared by the row of the request. */
+  /** A reply. Its fields and body are defined by the request's verb. */
   answer: { number: 7, name: 'answer', fields: [], bodyBytesMax: longBodyBytesMax, answer: undefined },
-  /** Sent instead of a reply: the reason (FAILURES) and a text. */
+  /** Sent instead of a reply. Fields: reason code (FAILURES), message. */
   failure: {
     number: 8,
     name: 'failure',
@@ -131,7 +143,7 @@ export const verbs = {
     answer: undefined,
   },
   ping: { number: 9, name: 'ping', fields: [], bodyBytesMax: 0, answer: empty },
-  /** The sender had no mesh at the handshake, and has one now. All frames behind this one belong to that mesh. */
+  /** The sender has joined or bootstrapped a mesh since the handshake. All subsequent frames belong to that mesh. */
   mesh: { number: 10, name: 'mesh', kind: 'control', fields: mesh, bodyBytesMax: 0, answer: undefined },
   /** Body: another frame, with its long values compressed (compression.ts). */
   compressed: { ...long, number: 11, name: 'compressed', fields: [] },
@@ -149,9 +161,12 @@ export const verbs = {
     answer: undefined,
   },
   /**
-   * Raw requests for the primary of their slots: fingerprint of the placement, number of the frame sent before this one (0:
-   * none), and the write permit (fencing.ts): generation and deadline. Reply: raw replies. If that frame has not arrived, nothing runs, and the reply names the last frame that has. Its
-   * fields are for the holder of a lease: the last batch that it must have, and the last stable one.
+   * Forwards raw requests to their slots' primary. Fields: placement fingerprint, number of the previous frame (0 =
+   * none), and the write permit's generation and deadline (fencing.ts).
+   *
+   * Reply: the raw replies. If the previous frame has not arrived, nothing is executed and the reply identifies the
+   * last frame received. The reply fields are for lease holders: the last batch they must have applied, and the last
+   * stable batch.
    */
   forward: {
     number: 17,
@@ -164,10 +179,11 @@ export const verbs = {
     answer: { ...values, fields: [isCount, isCount] },
   },
   /**
-   * The next part of the replies that `forward` has deferred: number of the client, how many bytes (0:
-   * the client has disconnected), the longest reply that may be begun, the last frame that the sender has given
-   * up, and the permit for deferred writes. Reply: pieces of replies, or only
-   * the length of the next one; empty: nothing is left for that client.
+   * Fetches more of the replies that `forward` deferred. Fields: client number, byte count (0 if the client
+   * disconnected), size of the largest reply that may be started, last frame the sender abandoned, and the permit for
+   * deferred writes.
+   *
+   * Reply: reply chunks, or just the length of the next reply. Empty if nothing remains for that client.
    */
   fetch: {
     number: 56,
@@ -187,7 +203,10 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: empty,
   },
-  /** Does a quorum confirm the receiver as the primary of these slots (fencing.ts)? Body: { u16 slot }*; empty: all slots. */
+  /**
+   * Asks the receiver to confirm with a quorum that it is primary of these slots (fencing.ts). Body: { u16 slot }*, or
+   * empty for all slots.
+   */
   confirmPrimary: {
     number: 126,
     name: 'confirm-primary',
@@ -196,7 +215,10 @@ export const verbs = {
     bodyBytesMax: 2 ** 15,
     answer: empty,
   },
-  /** What became of early replies: their number. Reply: the final replies, or nothing if the early ones were right. */
+  /**
+   * Queries the outcome of early replies, identified by number. Reply: the final replies, or empty if the early ones
+   * were correct.
+   */
   outcome: {
     number: 57,
     name: 'outcome',
@@ -205,7 +227,10 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: values,
   },
-  /** The last frame with repeatable writes that the sender has taken (in-doubt-frames.ts): birth of its coordinator, number. Body: the id. */
+  /**
+   * Reports the last frame with retryable writes that the sender accepted (in-doubt-frames.ts). Fields: coordinator's
+   * generation, frame number. Body: coordinator's ID.
+   */
   taken: {
     ...notice,
     number: 60,
@@ -214,7 +239,10 @@ export const verbs = {
     fields: [isCount, isU32],
     bodyBytesMax: 256,
   },
-  /** Which frame of the sender has a primary taken last before it ended? Its id and birth. Reply: the number; 0: unknown. */
+  /**
+   * Asks for the last of the sender's frames that a dead primary accepted. Fields: that primary's ID and generation.
+   * Reply: the frame number, or 0 if unknown.
+   */
   lastTaken: {
     number: 61,
     name: 'last-taken',
@@ -222,7 +250,10 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: { fields: [isU32], bodyBytesMax: 0 },
   },
-  /** WAIT, to a primary (replica-waits.ts): fingerprint, the number that is enough, whether it is WAITAOF. Reply: how many replicas have its writes. */
+  /**
+   * WAIT, sent to a primary (replica-waits.ts). Fields: placement fingerprint, required replica count, whether it is
+   * WAITAOF. Reply: how many replicas have the primary's writes.
+   */
   countReplicas: {
     number: 58,
     name: 'count-replicas',
@@ -232,8 +263,8 @@ export const verbs = {
     answer: { fields: [isU32], bodyBytesMax: 0 },
   },
   /**
-   * The number of a subscription, whether it begins, and whether the reply is wanted at once. The reply says whether there was a gap
-   * (mesh/changed-keys.ts).
+   * Polls for changed keys (mesh/changed-keys.ts). Fields: subscription number, whether this starts the subscription,
+   * whether to reply immediately. The reply field says whether there was a gap.
    */
   changedKeys: {
     number: 62,
@@ -245,7 +276,7 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: { fields: [isFlag], bodyBytesMax },
   },
-  /** Messages for the client with this public id. The reply says whether the node has that client. */
+  /** Invalidation messages for the client with this public ID. Reply: whether that client is connected to the receiver. */
   invalidate: {
     number: 63,
     name: 'invalidate',
@@ -254,7 +285,10 @@ export const verbs = {
     bodyBytesMax,
     answer: { fields: [isFlag], bodyBytesMax: 0 },
   },
-  /** From there to a replica: fingerprint, the same flag. The reply follows an acknowledgement, and says whether all its copies count. */
+  /**
+   * WAIT, from a primary to a replica. Fields: placement fingerprint, whether it is WAITAOF. The reply follows an
+   * acknowledgment and says whether all of the replica's copies count toward WAIT.
+   */
   isComplete: {
     number: 59,
     name: 'is-complete',
@@ -263,8 +297,8 @@ export const verbs = {
     answer: { fields: [isFlag], bodyBytesMax: 0 },
   },
   /**
-   * Effects of commands, and behind them marks (tail-codec.ts). Fields: the number of this batch, of the one before it on this
-   * link, and of the oldest awaited one; whether a reply waits; the length of the effects; the last stable batch.
+   * A batch of command effects, followed by tail marks (tail-codec.ts). Fields: batch number, previous batch on this
+   * link, oldest outstanding batch, whether a reply is waiting on it, length of the effects, last stable batch.
    */
   effects: {
     ...long,
@@ -281,7 +315,10 @@ export const verbs = {
     kind: 'request',
   },
   effectContexts: { ...contexts, number: 111, name: 'effect-contexts' },
-  /** To the primary: are the tails of these marks committed? Field: if not, send them. Reply: snapshots. */
+  /**
+   * Asks the primary whether the tails with these marks are committed. Field: whether to send those that are not.
+   * Reply: snapshots.
+   */
   tails: { number: 81, name: 'tails', waitsForDisk: true, fields: [isFlag], bodyBytesMax, answer: values },
   /** A new primary collects the tails of the slots that it has claimed (tail-recovery.ts). */
   collectTails: {
@@ -292,7 +329,7 @@ export const verbs = {
     fields: [],
     answer: values,
   },
-  /** To the primary: the digests of the slots in the body. Reply: its wall time, and for each slot its term and its digest. */
+  /** Asks the primary for digests of the slots in the body. Reply: its wall time, and each slot's term and digest. */
   slotDigests: {
     number: 87,
     name: 'slot-digests',
@@ -322,7 +359,10 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: undefined,
   },
-  /** A sealed primary asks the owners to note that its term has served (placement-switch.ts): fingerprint, term. */
+  /**
+   * A sealed primary asks the owners to record that it served requests in its term (placement-switch.ts). Fields:
+   * placement fingerprint, term.
+   */
   seal: {
     number: 86,
     name: 'seal',
@@ -333,7 +373,10 @@ export const verbs = {
   },
   /** All batches up to this number are applied. Body: the exceptions. */
   acknowledge: { number: 19, name: 'acknowledge', fields: [isCount], bodyBytesMax, answer: undefined },
-  /** Body: keys. Flags: 0 asks for their versions, anything else for whole entries. The reply says how many keys it covers. */
+  /**
+   * Reads the keys in the body. Field: 0 for versions only, otherwise whole entries. The reply field is the number of
+   * keys covered.
+   */
   read: {
     number: 20,
     name: 'read',
@@ -343,7 +386,7 @@ export const verbs = {
     bodyBytesMax,
     answer: { fields: [isU32], bodyBytesMax: longBodyBytesMax },
   },
-  /** Digests of the slots in the body: fingerprint of the placement. */
+  /** Requests digests of the slots in the body. Field: placement fingerprint. */
   digests: {
     number: 22,
     name: 'digests',
@@ -353,9 +396,9 @@ export const verbs = {
     answer: bytesOnly,
   },
   /**
-   * Everything stored in the slots of the body, from a cursor within the first slot and above a version: whole entries and
-   * tombstones. The flag says that a claimant asks, which has the tail. The reply says how many slots are complete,
-   * the cursor in the next one, and whether its sender serves clients.
+   * Streams the entries and tombstones of the slots in the body. Fields: cursor within the first slot, exclusive lower
+   * version bound, whether the requester is a claimant that has the tail. Reply fields: number of completed slots,
+   * cursor within the next slot, whether the responder is serving clients.
    */
   stream: {
     number: 50,
@@ -367,8 +410,8 @@ export const verbs = {
     answer: { fields: [isU32, isCount, isFlag], bodyBytesMax: longBodyBytesMax },
   },
   /**
-   * Stale primary notice, to the primary of these slots: the sender has promised them to another
-   * node. Fingerprint of the placement. Body: { u16 slot | u32 term }*.
+   * Notifies a stale primary that the sender has promised these slots to another node. Field: placement fingerprint.
+   * Body: { u16 slot | u32 term }*.
    */
   stalePrimaries: {
     number: 51,
@@ -378,14 +421,16 @@ export const verbs = {
     answer: empty,
   },
   /**
-   * Is the sender still the primary of these slots (read-index.ts)? Field: whether flush marks come first. Body: { u16
-   * slot | u32 term }*. The reply names the slots for which the owner does not vote: { u16 index | u32 promised term }*.
+   * Checks that the sender is still primary of these slots (read-index.ts). Field: whether the body starts with flush
+   * marks.
+   * Body: { u16 slot | u32 term }*.
+   * Reply: the slots for which the owner withholds its vote, as { u16 index | u32 promised term }*.
    */
   readIndex: { number: 52, name: 'read-index', fields: [isFlag], bodyBytesMax, answer: bytesOnly },
   /**
-   * Leadership transfer: the sender is about to query slots and, if it is ready, to claim those for
-   * which it ranks first. Fingerprint of the placement, whether it is ready. The reply comes when
-   * everything that the receiver began as their primary has finished.
+   * Leadership transfer: the sender is about to query slots and, if ready, claim those for which it ranks first.
+   * Fields: placement fingerprint, whether it is ready. The receiver replies once all work it started as their primary
+   * has finished.
    */
   yield: {
     number: 53,
@@ -395,7 +440,7 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: empty,
   },
-  /** Messages for the subscribers of the receiver: how many. */
+  /** Pub/sub messages for the receiver's subscribers. Field: message count. */
   publish: {
     number: 23,
     name: 'publish',
@@ -404,7 +449,10 @@ export const verbs = {
     bodyBytesMax: longBodyBytesMax,
     answer: undefined,
   },
-  /** A page of a slot's versions: slot, cursor. The reply holds the next cursor; 0: no more pages. */
+  /**
+   * Requests a page of a slot's versions. Fields: slot, cursor. The reply field is the next cursor, or 0 after the last
+   * page.
+   */
   versions: {
     number: 25,
     name: 'versions',
@@ -415,7 +463,7 @@ export const verbs = {
   },
   /** Body: a page of versions that the sender has. The reply lists, by index, those that are new to the receiver. */
   offer: { number: 26, name: 'offer', waitsForDisk: true, fields: [], bodyBytesMax, answer: bytesOnly },
-  /** Body: the same. The reply is a list of those entries that the receiver knows to be removed, by its purge marks. */
+  /** Body: a page of versions, as in `offer`. Reply: the entries that the receiver's purge marks show to be deleted. */
   removed: { number: 84, name: 'removed', waitsForDisk: true, fields: [], bodyBytesMax, answer: bytesOnly },
   /** Whole entries and tombstones that an owner missed. Reply: how many were applied, outdated, late, refused. */
   transfer: {
@@ -426,7 +474,7 @@ export const verbs = {
     bodyBytesMax: longBodyBytesMax,
     answer: { fields: [isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
   },
-  /** The same for entries that a quorum of their owners holds. */
+  /** Like `transfer`, for entries held by a quorum of their owners. */
   confirmed: {
     number: 28,
     name: 'confirmed',
@@ -435,7 +483,10 @@ export const verbs = {
     bodyBytesMax: longBodyBytesMax,
     answer: { fields: [isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
   },
-  /** Nodes of the Merkle tree over the slots that two owners share: fingerprint of the placement, level. Body: their parents. */
+  /**
+   * Requests nodes of the Merkle tree over the slots two owners share. Fields: placement fingerprint, level. Body: the
+   * parent nodes.
+   */
   tree: {
     number: 29,
     name: 'tree',
@@ -445,7 +496,7 @@ export const verbs = {
     bodyBytesMax,
     answer: bytesOnly,
   },
-  /** Digests of the buckets of some slots, at one moment: fingerprint. */
+  /** Requests point-in-time bucket digests for some slots. Field: placement fingerprint. */
   bucketDigests: {
     number: 30,
     name: 'bucket-digests',
@@ -464,8 +515,9 @@ export const verbs = {
     answer: bytesOnly,
   },
   /**
-   * Flushes a database: its physical number above 0, or 0 for all; the version up to which everything is removed,
-   * 0 for everything present now; for that case, a write permit (fencing.ts). The reply holds the version up to which the receiver has removed everything.
+   * Flushes a database. Fields: 1-based physical database number (0 = all), version to delete up to (0 = everything
+   * currently present), and a write permit for the latter case (fencing.ts). Reply: the version up to which the
+   * receiver deleted.
    */
   flush: {
     number: 32,
@@ -476,7 +528,7 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: { fields: [isCount], bodyBytesMax: 0 },
   },
-  /** The physical database of each logical one, a byte each: version of this order. */
+  /** The logical-to-physical database mapping, one byte per database. Field: version of the mapping. */
   order: {
     number: 33,
     name: 'order',
@@ -486,7 +538,10 @@ export const verbs = {
     bodyBytesMax: 16,
     answer: empty,
   },
-  /** The sender lacks memory for its replicas of the receiver's keys: bytes to evict. Reply: how many were evicted. */
+  /**
+   * Asks a primary to evict keys because the sender, a replica, is low on memory. Field: bytes to free. Reply: bytes
+   * freed.
+   */
   evict: {
     number: 54,
     name: 'evict',
@@ -494,9 +549,12 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: { fields: [isCount], bodyBytesMax: 0 },
   },
-  /** Whether the sender has no room left, and whether that is on its disk: then the receiver refuses writes that need room there. */
+  /**
+   * Fields: whether the sender is out of space, and whether that is disk space. While it is, the receiver refuses
+   * writes that need space there.
+   */
   full: { number: 55, name: 'full', fields: [isFlag, isFlag], bodyBytesMax: 0, answer: empty },
-  /** The reply comes when every earlier write on the receiver has been confirmed, or can no longer be. */
+  /** The receiver replies once all of its earlier writes have committed or no longer can. */
   drain: {
     number: 34,
     name: 'drain',
@@ -507,7 +565,7 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: empty,
   },
-  /** The reply comes when the subscribers of the receiver have received all messages before this frame. */
+  /** The receiver replies once all earlier messages have been delivered to its subscribers. */
   delivered: {
     number: 40,
     name: 'delivered',
@@ -518,8 +576,8 @@ export const verbs = {
     answer: empty,
   },
   /**
-   * Counts of the sender's subscribers (subscriber-counts.ts). Fields: whether they replace all earlier ones, whether the
-   * receiver is to send all of its own, and whether it is to add those of its edge nodes.
+   * The sender's subscriber counts (subscriber-counts.ts). Fields: whether they replace all earlier counts, whether the
+   * receiver should send all of its own, and whether it should include its edge nodes.
    */
   subscribers: {
     ...long,
@@ -530,7 +588,10 @@ export const verbs = {
     fields: [isFlag, isFlag, isFlag],
     answer: empty,
   },
-  /** A request about clients or slow requests (mesh/observers.ts): whether in RESP3, whether for edge nodes too. Reply: raw replies. */
+  /**
+   * A command about clients or the slow log (mesh/observers.ts). Fields: whether to use RESP3, whether to include edge
+   * nodes. Reply: raw replies.
+   */
   nodeCommand: {
     ...long,
     number: 65,
@@ -540,7 +601,7 @@ export const verbs = {
     fields: [isFlag, isFlag],
     answer: values,
   },
-  /** Who is the receiver's client with this number? Reply: its address and name; empty if it has left. */
+  /** Looks up one of the receiver's clients by number. Reply: its address and name, empty if it has disconnected. */
   clientName: {
     ...notice,
     number: 66,
@@ -549,8 +610,8 @@ export const verbs = {
     answer: { fields: [isText(256), isText(256)], bodyBytesMax: 0 },
   },
   /**
-   * A blocking request without a deadline: the sender's number of it (always rising), its head, the
-   * client flags, the write permit. The reply says whether there was room for it; the client's reply follows as `woken`.
+   * A blocking request with no deadline. Fields: the sender's wait number (increasing), request header, client flags,
+   * write permit. The reply says whether the wait was admitted; the client's reply follows in a `woken` frame.
    */
   wait: {
     number: 44,
@@ -562,7 +623,7 @@ export const verbs = {
     bodyBytesMax: longBodyBytesMax,
     answer: { fields: [isFlag], bodyBytesMax: 0 },
   },
-  /** The sender's waits from one number to another, both included, are over. Those that still wait get a nil reply. */
+  /** Cancels the sender's waits in an inclusive range of wait numbers. Those still blocked get a nil reply. */
   unwait: {
     number: 45,
     name: 'unwait',
@@ -573,8 +634,9 @@ export const verbs = {
     answer: empty,
   },
   /**
-   * The result of a wait: its number (0: all waits) and its reply. Before that, without a body: the result is being confirmed;
-   * with a body: the request waits in this rewritten form. The last field is 0, or a batch that the receiver must have applied.
+   * The result of a wait: its number (0 = all waits) and its reply. Interim frames may precede it: one without a body
+   * means the result is being committed, and one with a body carries the rewritten form in which the request is
+   * blocked. The last field is a batch the receiver must have applied, or 0.
    */
   woken: {
     number: 46,
@@ -584,7 +646,10 @@ export const verbs = {
     bodyBytesMax: longBodyBytesMax,
     answer: empty,
   },
-  /** An operator's request to the receiver (mesh/management/): its name. Body and reply are JSON; an empty reply: busy. */
+  /**
+   * A management request (mesh/management/). Field: its name. Body and reply are JSON; an empty reply means the
+   * receiver is busy.
+   */
   manage: {
     number: 100,
     name: 'manage',
@@ -620,8 +685,8 @@ export const verbs = {
   },
   snapshotClose: { ...notice, number: 115, name: 'snapshot-close', isForEdgeKeys: true, fields: [isU32] },
   /**
-   * mesh/roll-call.ts. Body: the names of the missing nodes, once the sender refuses requests because of them.
-   * Reply: whether the receiver knows a mesh, and its roll as JSON.
+   * Cold-start recovery (mesh/roll-call.ts). Body: names of the missing nodes, once the sender is refusing requests
+   * because of them. Reply: whether the receiver knows of a mesh, and its persisted membership record as JSON.
    */
   rollCall: {
     number: 103,
@@ -644,7 +709,10 @@ export const verbs = {
   },
   scripts: { ...catalog, number: 70, name: 'scripts', isForEdgeKeys: true },
   libraries: { ...catalog, number: 71, name: 'libraries', isForEdgeKeys: true },
-  /** A KILL or STATS command: its number, whether in RESP3. The reply is that of the command; empty: no script runs there. */
+  /**
+   * A script KILL or STATS command. Fields: command number, whether to use RESP3. Reply: the command's reply, or empty
+   * if no script is running.
+   */
   runningScript: {
     number: 72,
     name: 'running-script',
@@ -654,11 +722,11 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: values,
   },
-  /** A script that every node is to refuse (refused-scripts.ts): its id, and for how many milliseconds. */
+  /** Makes every node refuse a script (refused-scripts.ts). Fields: script ID, duration in ms. */
   refusedScript: { ...notice, number: 73, name: 'refused-script', fields: [isName(40), isU32] },
   /**
-   * Does the receiver hold the keys of the body (script-rollback.ts)? Field: the number of the question. Its yes is a verb of its
-   * own, because the sender is paused, and replies wait for the end of a pause.
+   * Asks whether the receiver holds the keys in the body (script-rollback.ts). Field: query number. The confirmation is
+   * a separate verb, because the sender is paused and ordinary replies are deferred during a pause.
    */
   holdsKeys: { ...notice, number: 74, name: 'holds-keys', fields: [isCount], bodyBytesMax },
   keysHeld: { ...notice, number: 75, name: 'keys-held', fields: [isCount] },
@@ -680,7 +748,10 @@ export const verbs = {
     fields: [],
     answer: { fields: [isCount, isU32], bodyBytesMax: longBodyBytesMax },
   },
-  /** To an edge node: replication factor, version and bytes of `order`, epoch, placement mode, ring size. Body: the members. */
+  /**
+   * Membership update for an edge node. Fields: replication factor, version and bytes of `order`, epoch, placement
+   * mode, ring size. Body: the members.
+   */
   members: {
     number: 90,
     name: 'members',
@@ -688,7 +759,7 @@ export const verbs = {
     bodyBytesMax,
     answer: empty,
   },
-  /** To an edge node, which gets no datagrams: id, birth and time from the busy notice of another node. */
+  /** Relays a busy notice to an edge node, which receives no datagrams. Fields: node ID, generation, send time. */
   busyNotice: {
     number: 91,
     name: 'busy-notice',
@@ -699,9 +770,9 @@ export const verbs = {
   /** With tls-cluster (mesh/datagrams.ts): the key for datagrams to the sender, and gossip for a peer whose key is unknown. */
   datagramKey: { ...notice, number: 101, name: 'datagram-key', isRoutine: true, fields: [isBytes(32)] },
   datagram: { ...notice, number: 102, name: 'datagram', isRoutine: true, fields: [], bodyBytesMax: 2 ** 16 },
-  /** Messages for edge nodes, which a data node only passes on: how many. */
+  /** Pub/sub messages for edge nodes, which a data node only relays. Field: message count. */
   edgePublish: { ...long, number: 92, name: 'edge-publish', isForEdgeKeys: true, fields: [isU32] },
-  /** The values that CONFIG SET has given the mesh (mesh/directives.ts). */
+  /** Mesh-wide values set with CONFIG SET (mesh/directives.ts). */
   directives: { ...catalog, number: 93, name: 'directives' },
   /** The ACL users (mesh/users.ts). */
   users: { ...catalog, number: 94, name: 'users' },

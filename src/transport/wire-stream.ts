@@ -1,5 +1,5 @@
 /**
- * Wire stream [Adapter]: a wire as a stream of Node.js, so that TLS can run over the transport of a program (stream-wires.ts).
+ * Adapts a `Wire` to a Node.js Duplex stream, so TLS can run over an application-supplied transport (stream-wires.ts).
  */
 import { Buffer } from 'node:buffer'
 import { Duplex } from 'node:stream'
@@ -38,7 +38,7 @@ export class WireStream extends Duplex implements WireEvents {
   onClosed(end: WireEnd): void {
     this.#hasEnded = true
     this.onDrain()
-    // What has arrived is read first: it may be the reason of a refusal.
+    // Let buffered input be read first, since it may contain the reason for a refusal.
     if (end === 'closed' && this.listenerCount('data') > 0) this.push(null)
     else this.destroy(Object.assign(new Error(end), { code: CODES[end] }))
   }

@@ -1,17 +1,18 @@
 /**
- * Wires [Data]: ports of the mesh: byte streams to peers, time and random numbers, as a small set of synchronous functions.
- * Links and pools get these ports at construction and never touch a socket or a clock. So the same code runs over TCP,
- * inside one process and in a simulator. A port never calls back inside the call: results arrive as later events.
+ * The I/O interfaces injected into links and pools: byte streams to peers (`Wire`), clocks and randomness. Because
+ * links and pools never use sockets or clocks directly, the same code runs over TCP, in process and in the simulator.
+ * Implementations must never call back synchronously; results arrive as later events.
  */
 import type { Buffer } from 'node:buffer'
 import type { Clock } from '../scheduling/clock.ts'
 
-/** Where a peer listens, as `host:port`; an IPv6 host in brackets. */
+/** A peer's listen address as `host:port`, with IPv6 hosts in brackets. */
 export type Address = string
 
 /**
- * How a wire ended. `refused`: no listener there; `reset`: the other process is gone; `unreachable`: no route. Only with TLS:
- * the peer has not proved the `secret` or a `certificate`, it speaks no TLS (`malformed`), or bytes were `damaged` on their way.
+ * Why a connection closed. `refused`: nothing is listening; `reset`: the other process is gone; `unreachable`: no
+ * route. TLS only: authentication by `secret` or `certificate` failed, the peer does not speak TLS (`malformed`), or
+ * data was `damaged` in transit.
  */
 export type WireEnd =
   | 'closed'
@@ -24,28 +25,31 @@ export type WireEnd =
   | 'damaged'
 
 export interface Wire {
-  /** Takes all the bytes. True: the caller may reuse the buffer. False: keep the buffer, write nothing until `onDrain`. */
+  /**
+   * Always accepts all bytes. If it returns true, the buffer may be reused. If false, leave the buffer untouched and do
+   * not write until `onDrain`.
+   */
   write(bytes: Buffer): boolean
-  /** Bytes written before still leave, within a short time; `onClosed` follows. */
+  /** Allows earlier writes a short time to flush. `onClosed` follows. */
   close(): void
-  /** Reads nothing more until `resume`; the sender then stops by backpressure. */
+  /** Stops reading until `resume`, applying backpressure to the sender. */
   pause(): void
   resume(): void
-  /** Called once the peer is identified, for wires that treat peers differently. */
+  /** Called once the peer is identified, for implementations with per-peer behavior. */
   onNamed?(address: Address): void
-  /** With TLS: bytes that only the two ends of this wire have (RFC 9266). A proof that covers them cannot be relayed. */
+  /** TLS channel binding (RFC 9266), known only to the two endpoints. A proof that covers it cannot be relayed. */
   readonly binding?: Buffer | undefined
-  /** True: bytes that `write` has taken reach the kernel only when this round of the event loop ends. */
+  /** True if written bytes reach the kernel only at the end of this event loop iteration. */
   readonly holdsOutput?: boolean | undefined
 }
 
 export interface WireEvents {
-  /** Only for dialled wires; accepted wires are open from the start. */
+  /** Only for outgoing connections; incoming ones start out open. */
   onOpen(): void
-  /** The first `length` bytes have arrived; default: all. The chunk belongs to the wire again after the call. */
+  /** Delivers the first `length` bytes of `chunk` (default: all). The buffer is valid only during the call. */
   onBytes(chunk: Buffer, length?: number): void
   onDrain(): void
-  /** Exactly once, also after `close`; no event follows. `detail`: a sentence for the log. */
+  /** Called exactly once, even after `close`, as the final event. `detail` is a message for the log. */
   onClosed(end: WireEnd, detail?: string): void
 }
 
@@ -53,7 +57,7 @@ export interface Wires {
   dial(address: Address, events: WireEvents): Wire
 }
 
-/** Returns the event listener for a wire that another node dialled; `remote` is for log lines. */
+/** Returns the event listener for an incoming connection. `remote` is used for logging. */
 export type AcceptWire = (wire: Wire, remote: string) => WireEvents
 
 export interface MeshPorts extends Pick<Clock, 'monotonicMs' | 'wallMs'> {
@@ -63,5 +67,5 @@ export interface MeshPorts extends Pick<Clock, 'monotonicMs' | 'wallMs'> {
   randomBytes(count: number): Uint8Array
 }
 
-/** Timer for wires that are not sockets. */
+/** Timer for `Wire` implementations that are not sockets. */
 export type LaterPort = Pick<Clock, 'after'>

@@ -1,6 +1,6 @@
 /**
- * ACL log [Machine]: the latest refused requests and failed logins of this node, for ACL LOG. As in Redis, a refusal that repeats
- * within a minute only counts in its entry.
+ * Backs ACL LOG with this node's most recent denied requests and failed logins. As in Redis, a repeat within a minute
+ * increments the count of the existing entry.
  */
 export interface AclEvent {
   readonly reason: 'command' | 'key' | 'channel' | 'auth'
@@ -14,12 +14,12 @@ export interface AclEvent {
 
 const SAME_MS = 60_000
 const LOOKED_AT_MAX = 10
-/** Anybody who can connect chooses these texts. */
+/** These strings are controlled by unauthenticated clients. */
 const TEXT_LENGTH_MAX = 1024
 
 export class AclLog {
   entriesMax = 128
-  /** The latest first. */
+  /** Newest first. */
   entries: (AclEvent & { readonly count: number })[] = []
 
   add(given: AclEvent): void {
@@ -32,7 +32,7 @@ export class AclLog {
   }
 }
 
-/** A copy, because a slice of a string keeps the whole string alive. */
+/** Returns a copy, because a string slice would keep the whole original alive. */
 function shortened(text: string): string {
   return Buffer.from(text.slice(0, TEXT_LENGTH_MAX), 'latin1').toString('latin1')
 }

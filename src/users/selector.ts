@@ -1,15 +1,15 @@
 /**
- * Selector [Data + rules]: one set of commands, keys and channels that a user may use together. A user has one, and one more for
- * each rule in parentheses. The rules and their errors are those of Redis 7.
+ * An ACL selector: a set of commands, keys and channels that may be used together. A user has a root selector, plus one
+ * for each parenthesized rule. Rule syntax and errors match Redis 7.
  */
 import { matchesGlob } from '../config/glob.ts'
 
-/** What rules need to know of the table of commands. Commands are given by their numbers. */
+/** The view of the command table that ACL rules need. Commands are identified by number. */
 export interface CommandNames {
   readonly count: number
-  /** The command and then its sub-commands; undefined: there is no such command. */
+  /** Returns the command followed by its subcommands, or undefined if it does not exist. */
   named(name: string): readonly number[] | undefined
-  /** Undefined: there is no such category. */
+  /** Returns undefined if the category does not exist. */
   inCategory(category: string): readonly number[] | undefined
 }
 
@@ -23,7 +23,7 @@ interface KeyPattern {
 
 export const SYNTAX = 'Syntax error'
 const UNKNOWN = 'Unknown command or category name in ACL'
-/** Rules are stored as words with spaces between them. */
+/** Characters not allowed in a rule, because rules are stored space-separated. */
 export const SPACE = /[ \t-\r\0]/
 const SYNONYMS: ReadonlyMap<string, string> = new Map([
   ['allkeys', '~*'],
@@ -42,7 +42,7 @@ export class Selector {
   readonly #names: CommandNames
   #keys: KeyPattern[] = []
   #channels = new Map<string, Buffer>()
-  /** As they were given, which Redis does since 7.2: a category then also covers the commands of later versions. */
+  /** Kept as written, as in Redis 7.2 and later, so a category also covers commands added in future versions. */
   #commandRules = ['-@all']
 
   constructor(names: CommandNames) {
@@ -63,7 +63,7 @@ export class Selector {
     return this.hasAllChannels ? '&*' : [...this.#channels.keys()].map((text) => `&${text}`).join(' ')
   }
 
-  /** The rules that make this selector. */
+  /** The rules that reproduce this selector. */
   get text(): string {
     const reset = this.hasAllChannels ? '' : 'resetchannels'
     return [this.keysText, reset, this.channelsText, this.commandsText]
@@ -71,7 +71,7 @@ export class Selector {
       .join(' ')
   }
 
-  /** `uses`: READS, WRITES, both or none. One pattern must give all of them. */
+  /** `access` is a bitmask of READS and WRITES. A single pattern must grant all of it. */
   allowsKey(bytes: Uint8Array, start: number, end: number, uses: number): boolean {
     if (this.hasAllKeys) return true
     for (const pattern of this.#keys) {
@@ -85,7 +85,7 @@ export class Selector {
     return this.hasAllKeys || this.#keys.some(({ text, uses }) => text === '*' && (uses & READS) !== 0)
   }
 
-  /** A pattern of PSUBSCRIBE must be one of the user's own, letter by letter. */
+  /** A PSUBSCRIBE pattern must literally equal one of the allowed patterns. */
   allowsChannel(bytes: Buffer, start: number, end: number, isPattern: boolean): boolean {
     if (this.hasAllChannels) return true
     if (isPattern) return this.#channels.has(bytes.toString('latin1', start, end))

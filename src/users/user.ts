@@ -1,6 +1,6 @@
 /**
- * User [Data + rules]: an ACL user: whether it may log in, the hashes of its passwords, and its selectors. A user never changes:
- * new rules make a new one. Its text is the form in which it is stored, sent to other nodes and shown by ACL LIST.
+ * An ACL user: enabled flag, password hashes and selectors. Users are immutable; applying rules creates a new one. The
+ * text form is used for storage, replication and ACL LIST.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { type CommandNames, READS, Selector, SYNTAX } from './selector.ts'
@@ -13,13 +13,13 @@ export interface User {
   readonly needsNoPassword: boolean
   /** SHA-256, in hex. */
   readonly passwords: readonly string[]
-  /** `sanitize-payload`, `skip-sanitize-payload` or nothing. It has no effect: every payload is checked. */
+  /** `sanitize-payload`, `skip-sanitize-payload` or empty. Has no effect, because payloads are always validated. */
   readonly payloadFlag: string
-  /** A request is allowed if one of them allows all of it. */
+  /** A request is allowed if a single selector permits all of it. */
   readonly selectors: readonly Selector[]
-  /** A request must be allowed to this user too: the user of an edge key. */
+  /** The edge key's user, whose permissions a request must also satisfy. */
   readonly bound: User | null
-  /** No request needs a check. */
+  /** If true, permission checks can be skipped. */
   readonly isUnrestricted: boolean
 }
 
@@ -30,19 +30,19 @@ function blank(name: string, isUnrestricted: boolean): Draft {
   return { name, ...login, selectors: [], bound: null, isUnrestricted }
 }
 
-/** For requests that have been checked already: those of peers, of HTTP tokens, and of the node itself. */
+/** For requests that are already authorized: those from peers, HTTP tokens and the node itself. */
 export function trustedUser(name: string): User {
   return blank(name, true)
 }
 
 export const TRUSTED = trustedUser(DEFAULT_USER)
 
-/** A user that may do nothing. */
+/** A user with no permissions. */
 export function powerlessUser(name: string): User {
   return blank(name, false)
 }
 
-/** The same user, who may do only what `bound` may do too. */
+/** Returns `user` with its permissions intersected with those of `bound`. */
 export function within(user: User, bound: User): User {
   return bound.isUnrestricted ? user : { ...user, bound, isUnrestricted: false }
 }
@@ -50,7 +50,7 @@ export function within(user: User, bound: User): User {
 const BAD_HASH =
   'The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters'
 const NO_SUCH_PASSWORD = 'The password you are trying to remove from the user does not exist'
-/** Every request of the user may be compared with all its rules. */
+/** Limits the cost of a permission check, which may scan all of a user's rules. */
 export const RULES_MAX = 4096
 export const TOO_MANY_RULES = `A user may have at most ${RULES_MAX} rules. Use patterns, or several users`
 
@@ -60,9 +60,9 @@ export interface RuleContext {
   readonly startsWithAllChannels: boolean
 }
 
-/** The user that these rules make of nothing, or the error of ACL SETUSER. */
+/** Builds a user from scratch by applying the rules. Returns the ACL SETUSER error message on failure. */
 export function userOf(name: string, words: readonly string[], context: RuleContext): User | string {
-  // One more is for the password that requirepass may add to a default user that is at the limit.
+  // Allow one extra rule for the password that requirepass may add to a default user at the limit.
   if (words.length > RULES_MAX + 1) return TOO_MANY_RULES
   const rules = joinSelectors(words)
   if (typeof rules === 'string') return rules
@@ -83,7 +83,7 @@ function freshSelector({ commands, startsWithAllChannels }: RuleContext): Select
   return selector
 }
 
-/** A selector may come as several words. */
+/** Rejoins parenthesized selectors that span several tokens. */
 function joinSelectors(words: readonly string[]): string[] | string {
   const rules: string[] = []
   let openedBy: string | undefined
@@ -131,7 +131,7 @@ function addSelector(user: Draft, rules: string, context: RuleContext): string |
   const words = rules.split(' ').filter((word) => word !== '')
   if (words.length > RULES_MAX) return SYNTAX
   for (const word of words) {
-    // In the text of the user it would end the selector.
+    // A trailing `)` would end the selector when the user's text form is parsed again.
     const error = word.endsWith(')') ? SYNTAX : selector.apply(word)
     if (error !== undefined) return error
   }
@@ -148,24 +148,24 @@ export function permissionsOf({ selectors }: User): string {
   return selectors.map(({ text }, i) => (i === 0 ? text : `(${text})`)).join(' ')
 }
 
-/** All rules, with one space between two words. */
+/** All of the user's rules, separated by single spaces. */
 export function textOf(user: User): string {
   return [...flagsOf(user), ...user.passwords.map((hash) => `#${hash}`), permissionsOf(user)].join(' ')
 }
 
-/** Hashes are compared, so the time reveals neither the number of correct bytes nor the length of a password. */
+/** Compares hashes, so timing reveals neither a password's length nor how many bytes match. */
 export function admits(user: User, password: Uint8Array): boolean {
   const given = hashOf(password)
   const isRight = user.passwords.some((hash) => timingSafeEqual(given, Buffer.from(hash, 'hex')))
   return user.isOn && (user.needsNoPassword || isRight)
 }
 
-/** A client is this user without logging in. */
+/** True if the user is enabled and requires no password. */
 export function isOpen({ isOn, needsNoPassword }: User): boolean {
   return isOn && needsNoPassword
 }
 
-/** May the user run this command with any key? */
+/** True if the user may run this command. With `onAllKeys`, the same selector must also allow all keys. */
 export function mayRun(user: User, command: number, onAllKeys = false): boolean {
   if (user.isUnrestricted) return true
   const isAllowed = user.selectors.some(

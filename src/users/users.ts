@@ -1,14 +1,16 @@
 /**
- * Users [Machine]: the one set of ACL users of a mesh, as this node knows it. It is a catalog, so it travels like functions and
- * directives. A user comes from the first of these places that names it:
+ * This node's view of the mesh-wide ACL users. They are stored in a catalog and replicated like functions and
+ * directives. A user's definition comes from the first of these sources that has it:
  *
- *   1. its own entry in the catalog, made by ACL SETUSER or LOAD, or the tombstone of a deleted user
- *   2. the entry with all users of a file. Each node that has users in its files makes this entry when it starts, so the file of
- *      the node that has started last counts: a rolling restart brings in an edited file, and removes the users that it lacks
- *   3. for the default user: requirepass
+ * 1. The user's own catalog entry, written by ACL SETUSER or ACL LOAD, or its tombstone if it was deleted.
+ * 2. The catalog entry that holds all users from a file. Every node with users in its files writes this entry at
+ *    startup, so the most recently started node wins: a rolling restart applies an edited file and removes the users
+ *    missing from it.
+ * 3. For the default user, requirepass.
  *
- * A node that has just started knows only its own files, and they may name a user that was deleted since. So until it has heard
- * the mesh (`isKnown`), it admits only the administrators of these files, from its own machine.
+ * A node that has just started has only its own files, which may list users that have since been deleted. Until it has
+ * received the mesh's users (`isKnown`), it therefore admits only the administrators in those files, and only from the
+ * local machine.
  */
 
 import { assertionFailed } from '../assertion.ts'
@@ -32,27 +34,30 @@ import {
   within,
 } from './user.ts'
 
-/** The name of the entry with the users of a file. No user has a space in its name. */
+/**
+ * Name of the catalog entry that holds a file's users. It cannot collide with a user name, which never contains a
+ * space.
+ */
 const FILE = 'the file'
 const USERS_BYTES_MAX = 32 * 2 ** 20
-/** The rules of a user travel with each of its scripts. */
+/** Limited because a user's rules are sent along with each script it runs. */
 const TEXT_LENGTH_MAX = 65_536
 const CARRIED_MAX = 256
 const LOCKOUT =
   'This change would leave no user who can log in and run ACL SETUSER. Create another administrator first'
 const FULL = 'The mesh has reached its user limit. Delete some'
 
-/** The entries of a change, or why it is refused. */
+/** The changed catalog entries, or an error message. */
 export type UsersChange = readonly CatalogEntry[] | string
 
 export class Users {
   readonly catalog = new Catalog({ onChanged() {} })
   readonly log = new AclLog()
-  /** False while this node has not heard the users of its mesh. */
+  /** False until this node has received the mesh's users. */
   isKnown = true
-  /** At a node with an edge key: its user. Every client of the node is limited to what that user may do. */
+  /** The user of this node's edge key, if any. All clients of the node are limited to that user's permissions. */
   edgeUser: string | undefined = undefined
-  /** Why the users in the files of this node are invalid. The node must not start then. */
+  /** Set if the users in this node's files are invalid, in which case the node must not start. */
   readonly startError: string | undefined
   /** Called when any user may have changed. */
   onChanged: () => void = () => {}
@@ -62,9 +67,9 @@ export class Users {
   #all: ReadonlyMap<string, User> = new Map()
   #default!: User
   #sharesFile = false
-  /** The users that a start with the files of this node would give. */
+  /** The users that a restart from this node's files would produce. */
   #savedText: string
-  /** By name and text: the users of the catalog, and those whose rules came with a request. */
+  /** Parse caches keyed by name and rule text, for catalog users and for users sent with forwarded requests. */
   #parsed = new Map<string, User>()
   readonly #carried = new Map<string, User>()
 
@@ -86,27 +91,31 @@ export class Users {
     return this.#default
   }
 
-  /** The user as a client of this node is it. */
+  /** Returns the user with the effective permissions it has for clients of this node. */
   get(name: string): User | undefined {
-    // A node with an edge key gets no password of an administrator, so its own configuration guards its default user.
+    // A node with an edge key receives no administrator passwords, so its default user comes from the local
+    // configuration.
     const isOwn = this.edgeUser !== undefined && name === DEFAULT_USER
     const user = isOwn ? (this.#own.get(name) ?? this.#byRequirepass()) : this.#all.get(name)
     if (user === undefined || this.edgeUser === undefined || !this.isKnown) return user
     return within(user, this.ofEdgeKey(this.edgeUser))
   }
 
-  /** The user as the catalog has it, even before `isKnown`. It may be out of date then, so never use it for a login. */
+  /**
+   * Returns the catalog's version of a user, even before `isKnown`. It may be stale, so never use it for
+   * authentication.
+   */
   lastKnown(name: string): User | undefined {
     const text = this.#linesOf(this.catalog.changedSince(0)).get(name)
     return text === undefined ? this.#all.get(name) : this.#parse(name, text, this.#parsed)
   }
 
-  /** In the order of their names. */
+  /** Returns all users, sorted by name. */
   all(): User[] {
     return [...this.#all.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  /** The users that belong into a file. The default user does not, while it follows from requirepass alone. */
+  /** The users to write to a file. Omits the default user if it is derived from requirepass alone. */
   toSave(): User[] {
     const { hasOwnDefault } = this
     return this.all().filter(({ name }) => name !== DEFAULT_USER || hasOwnDefault)
@@ -124,20 +133,20 @@ export class Users {
     }
   }
 
-  /** An edge key is worthless while its user is missing or off. */
+  /** An edge key grants nothing while its user is missing or disabled. */
   ofEdgeKey(name: string): User {
     const user = this.#all.get(name)
     return user?.isOn ? user : powerlessUser(name)
   }
 
-  /** The user whose rules have come with a forwarded request; undefined: they are invalid. */
+  /** Parses the user rules sent with a forwarded request. Returns undefined if they are invalid. */
   carried(name: string, rules: string): User | undefined {
     if (rules.length > TEXT_LENGTH_MAX) return undefined
     if (this.#carried.size >= CARRIED_MAX) this.#carried.clear()
     return this.#parse(name, rules, this.#carried)
   }
 
-  /** May the user run any command of the category `admin`? */
+  /** True if the user may run at least one command in the `admin` category. */
   isAdministrator(user: User): boolean {
     return this.#commands.inCategory('admin')!.some((command) => mayRun(user, command))
   }
@@ -146,7 +155,10 @@ export class Users {
     return mayRun(user, this.#commands.named(command)![0]!, onAllKeys)
   }
 
-  /** Forgets what the mesh has said. `sharesFile`: the users in the files of this node are offered to the mesh. */
+  /**
+   * Discards the state received from the mesh. If `sharesFile` is set, offers the users in this node's files to the
+   * mesh.
+   */
   restart(nowMs: number, sharesFile: boolean): void {
     this.catalog.clear(nowMs)
     this.#sharesFile = sharesFile && this.#own.size > 0
@@ -155,8 +167,9 @@ export class Users {
   }
 
   /**
-   * Files are ordered by the wall times at which their nodes started. A file from the future shows that some clock was wrong, and
-   * would win over every edit until that time. So a node that has just joined writes its file again. Returns the entries to share.
+   * File entries are ordered by the wall time at which their nodes started. One dated in the future indicates a wrong
+   * clock and would override every edit until then, so a node that has just joined rewrites its own. Returns the
+   * entries to replicate.
    */
   supersedeFutureFile(wallMs: number): readonly CatalogEntry[] {
     const shared = this.catalog.changedSince(0).find(({ name }) => name === FILE)
@@ -203,7 +216,10 @@ export class Users {
     return entries
   }
 
-  /** CONFIG SET has changed requirepass here. As in Redis, that replaces the passwords of a default user with rules of its own. */
+  /**
+   * Applies a local CONFIG SET requirepass. As in Redis, it replaces the passwords of an explicitly defined default
+   * user.
+   */
   followRequirepass(nowMs: number): readonly CatalogEntry[] {
     if (!this.hasOwnDefault) return []
     const { needsNoPassword, passwords } = this.#byRequirepass()
@@ -211,7 +227,7 @@ export class Users {
     return this.#put([{ name: DEFAULT_USER, source }], nowMs)
   }
 
-  /** False: the default user follows from requirepass alone. */
+  /** False if the default user is derived from requirepass alone. */
   get hasOwnDefault(): boolean {
     return this.#linesOf(this.catalog.changedSince(0)).has(DEFAULT_USER)
   }
@@ -224,8 +240,8 @@ export class Users {
   }
 
   /**
-   * The entry as a node with the edge key of `edgeUser` may see it. Only that user keeps its password hashes, so that clients can
-   * log in there, and not even that user if it is an administrator or the default user (see `get`).
+   * Redacts an entry for a node that holds the edge key of `edgeUser`. Only that user keeps its password hashes, so
+   * that clients can log in there, unless it is an administrator or the default user (see `get`).
    */
   redactedFor(edgeUser: string | undefined, entry: CatalogEntry): CatalogEntry {
     if (entry.source === null) return entry
@@ -265,7 +281,7 @@ export class Users {
     return stored
   }
 
-  /** The text of each user that these entries name. An entry of its own wins over the file. */
+  /** Returns the rule text of each user in these entries. A user's own entry overrides the file entry. */
   #linesOf(entries: readonly CatalogEntry[]): Map<string, string> {
     const lines = new Map<string, string>()
     for (const line of entries.find(({ name }) => name === FILE)?.source?.split('\n') ?? []) {
@@ -302,7 +318,10 @@ export class Users {
     return this.#userOf(DEFAULT_USER, ['on', passwordRule, '~*', '&*', '+@all']) as User
   }
 
-  /** A mesh whose files name no administrator, as Redis allows, may stay so. */
+  /**
+   * True if the change removes the last administrator who can log in. A mesh configured without one, which Redis
+   * allows, is exempt.
+   */
   #locksOut(users: ReadonlyMap<string, User>): boolean {
     const hasCertificates = this.#config.text('tls-auth-clients-user') !== 'off'
     const canLogIn = (user: User): boolean =>
@@ -311,7 +330,7 @@ export class Users {
     return [...this.#all.values()].some(isAble) && ![...users.values()].some(isAble)
   }
 
-  /** The users of the directives `user` and `aclfile`. An error never quotes a rule: it may be a password. */
+  /** Loads the users from the `user` and `aclfile` directives. Errors never quote a rule, since it may be a password. */
   #readFiles(readFile: (path: string) => string): Map<string, User> | string {
     const [lines, path] = [this.#config.text('user'), this.#config.text('aclfile')]
     if (path !== '' && lines !== '')

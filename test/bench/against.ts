@@ -1,10 +1,12 @@
 /**
- * Against [Adapter]: npm run bench -- --against FOLDER [--only set,mesh,start,memory] [--rounds 9] [--json file]: this checkout
- * beside another compiled one, to see whether a change has made the program slower. --only takes beginnings of row names.
+ * Performance regression check: compares this checkout with another compiled checkout.
  *
- * Both checkouts run the same load in short rounds, each first in turn. Processor time decides, not requests per second: other
- * processes of the machine change the second by a fifth. Rows that look slower are measured again with new processes, up to four
- * times, because V8 optimises each process a little differently. Ends with 1 when this checkout is still slower than allowed.
+ *   npm run bench -- --against DIRECTORY [--only set,mesh,start,memory] [--rounds 9] [--json file]
+ *
+ * --only takes row name prefixes. Both checkouts run the same load in short rounds, alternating which goes first. The
+ * check uses CPU time, because other processes on the machine can shift throughput by 20%. Rows that appear slower are
+ * remeasured in new processes up to four times, because V8 optimizes each process slightly differently. Exits with 1 if
+ * this checkout is still slower than allowed.
  */
 import { RespSocket } from '../support/resp-socket.ts'
 import { contest, contestantOfLanes, contestOfNodes, type Figures } from './contest.ts'
@@ -17,12 +19,12 @@ import { nameOf, requestsOf, runsOf } from './workloads.ts'
 
 export interface AgainstOptions {
   readonly rounds: number
-  /** Beginnings of row names; empty: all rows. */
+  /** Row name prefixes. An empty list selects all rows. */
   readonly only: readonly string[]
 }
 
 interface Task {
-  /** The compiled program of the other checkout. */
+  /** Path of the other checkout's compiled entry point. */
   readonly theirs: string
   readonly rounds: number
   readonly isWanted: (row: string) => boolean
@@ -32,17 +34,17 @@ interface Task {
 interface Finding {
   readonly row: string
   readonly unit: string
-  /** Less is better. */
+  /** Lower is better. */
   readonly ours: number
   readonly theirs: number
-  /** Requests per second, where the row is a load. */
+  /** Requests per second (load tests only). */
   readonly rates?: readonly [ours: number, theirs: number]
 }
 
 const MEAN_MAX = 1.03
 const ROW_MAX = 1.1
 const REPEATS = 4
-/** Rounds of each load of a mesh before the first row: its nodes get faster for that long, while V8 optimises them. */
+/** Warm-up rounds per mesh load. The nodes keep speeding up for this long while V8 optimizes them. */
 const WARM_UP_ROUNDS = 3
 const COMMANDS = ['set', 'get', 'incr', 'hset', 'lpush', 'zadd', 'mset']
 const PIPELINES = [1, 16]
@@ -94,7 +96,7 @@ async function* loadsOfNodes({ isWanted, rounds, theirs }: Task): AsyncGenerator
   if (runs.length === 0) return
   const servers = [await startNode(), await startNode(theirs)]
   try {
-    // The first load also waits for V8 to optimise what all commands share, so its figures are dropped.
+    // Discard the first run, which includes JIT warm-up of the code shared by all commands.
     await contestOfNodes(servers, runs[0]!, requestsOf(runs[0]!, false), 1)
     for (const run of runs)
       yield load(nameOf(run), await contestOfNodes(servers, run, requestsOf(run, true), rounds))
@@ -151,7 +153,7 @@ async function* starts({ isWanted, theirs }: Task): AsyncGenerator<Finding> {
   }
 }
 
-/** From starting `hypercache mesh`, as `npm start` does, to the first confirmed write. */
+/** Time from launching `hypercache mesh` (as `npm start` does) to the first acknowledged write. */
 async function firstOkMs(program: string): Promise<number> {
   const startedMs = performance.now()
   return withFreshMesh(async ([port]) => {

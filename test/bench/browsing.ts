@@ -1,6 +1,7 @@
 /**
- * Browsing [Adapter]: npm run bench -- --only browsing: how much the web page raises the p99 of 50 clients in a mesh of ten million
- * keys. This process sends the requests of the page, because a browser would take its processor time from the nodes.
+ * Measures how much the web UI raises the p99 latency of 50 clients in a mesh with ten million keys (`npm run bench --
+ * --only browsing`). This process sends the UI's requests itself, because a browser would compete with the nodes for
+ * CPU.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -15,11 +16,11 @@ import { primaryOf, startDefaultMesh } from './sides.ts'
 
 const KEYS = 10_000_000
 const REQUESTS = 120_000
-/** These are the steps of keys.js and main.js in src/http/page/assets, for a busy mesh. */
+/** These match the values that keys.js and main.js in src/http/page/assets use for a busy mesh. */
 const SCAN_COUNT = 1000
 const SCAN_PAUSE_MS = 200
 const TOP_PAUSE_MS = 2000
-/** The nodes go on walking their keys for so long after a look at Top (key-sizes.ts). */
+/** How long the nodes keep scanning their keys after a request for the Top view (key-sizes.ts). */
 const WALK_MS = 10_000
 
 async function open(port: number, path: string, body?: unknown): Promise<IncomingMessage> {
@@ -36,7 +37,7 @@ async function open(port: number, path: string, body?: unknown): Promise<Incomin
   return response
 }
 
-/** One step of each view. */
+/** Returns, for each view, a function that performs one polling step. */
 function viewsAt(port: number): Record<string, () => Promise<void>> {
   let cursor = '0'
   return {

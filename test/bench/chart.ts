@@ -1,6 +1,6 @@
 /**
- * Chart [Rule]: draws the samples of `npm run bench -- --peers` as the SVG of the README. The loads are fixed here, the weak ones
- * too, so that nobody picks them after a run.
+ * Renders the results of `npm run bench -- --peers` as the SVG chart in the README. The set of loads is fixed here and
+ * includes unfavorable ones, to rule out cherry-picking after a run.
  */
 import { geometricMean } from './measures.ts'
 import { ratioOf } from './peer-report.ts'
@@ -15,7 +15,7 @@ const GROUPS: readonly (readonly [label: string, loads: readonly string[]])[] = 
   [`${PATTERN_NAMES.length} application patterns`, PATTERN_NAMES],
 ]
 
-/** The colours are those of Okabe and Ito, which colour-blind readers can tell apart. */
+/** Uses the colorblind-safe Okabe-Ito palette. */
 const BARS = [
   ['mesh, clients at the primary', '#0072b2', { side: 'mesh', clients: 'primary' }],
   ['with encrypted links', '#56b4e9', { side: 'encrypted', clients: 'primary' }],

@@ -1,9 +1,9 @@
 /**
- * Closed loop [Adapter]: the bench's own client, for loads that redis-benchmark cannot send. Each lane is one connection with one
- * batch of requests in flight. A lane sends its next batch when all replies have arrived.
+ * Closed-loop load generator for workloads that redis-benchmark cannot produce. A lane is one connection with one batch
+ * of requests in flight; it sends the next batch once all replies have arrived.
  *
- * Requests are encoded in advance and reply bytes are counted, not parsed, so the client uses little CPU, and the same for every
- * server. An error, a nil or too many reply bytes end the run.
+ * Requests are pre-encoded and reply bytes are counted rather than parsed, so the client's CPU cost is low and
+ * identical for every server. An error, a nil or excess reply bytes abort the run.
  */
 import net from 'node:net'
 
@@ -13,9 +13,9 @@ export interface Lane {
   readonly greeting?: Buffer | undefined
   /** The lane sends these batches round-robin. */
   readonly batches: readonly Buffer[]
-  /** The length of all replies to one batch, or one such length for each batch. */
+  /** Total reply length per batch: a single value for all batches, or one value for each. */
   readonly answerBytes: number | readonly number[]
-  /** Text that only an error contains, if the replies are not RESP. */
+  /** Substring that identifies an error in non-RESP replies. */
   readonly errorMark?: string
 }
 
@@ -36,7 +36,10 @@ export async function runLanes(lanes: readonly Lane[], batchCount: number): Prom
   return run(batchCount).finally(close)
 }
 
-/** The same in steps, for a measurement that must not include the start and the end of the connections. */
+/**
+ * Like runLanes(), but with separate open, run and close steps, so a measurement can exclude connection setup and
+ * teardown.
+ */
 export async function openLanes(lanes: readonly Lane[]) {
   const runners = lanes.map((lane) => new Runner(lane))
   const close = (): void => {
@@ -80,7 +83,7 @@ export function percentile(sorted: Float64Array, share: number): number {
 class Runner {
   onReply: (runner: Runner, waitMs: number) => void = () => {}
   onFailed: (error: Error) => void = () => {}
-  /** Resolves when the lane is connected and its greeting, if any, is answered. */
+  /** Resolves once the lane is connected and has received the reply to its greeting, if any. */
   readonly ready: Promise<void>
   readonly #lane: Lane
   readonly #socket: net.Socket

@@ -1,10 +1,11 @@
 /*
- * Container limit: does the derived maxmemory leave enough room? Three nodes run in a real cgroup each. They are overfilled with
- * values of changing sizes, while one of them is killed and comes back. Prints the peak of each cgroup.
+ * Checks that the maxmemory derived from a container limit leaves enough headroom. Runs three nodes, each in its own
+ * cgroup, and overfills them with values of varying sizes while one node is killed and restarted. Prints each cgroup's
+ * peak memory usage.
  *
  *   npm run bundle && node --import tsx test/bench/container-limit.ts PARENT_CGROUP [LIMIT_MB] [POLICY]
  *
- * PARENT_CGROUP is a folder below /sys/fs/cgroup in which you may create groups with the memory controller.
+ * PARENT_CGROUP is a directory under /sys/fs/cgroup in which you can create cgroups with the memory controller.
  */
 import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
@@ -36,7 +37,7 @@ async function overfill(server: ChildServer, valueBytes: number): Promise<void> 
     const load = execFile('redis-benchmark', words.split(' '), (error, _, text) =>
       error?.code === 'ENOENT' ? reject(error) : resolve(text),
     )
-    // Without a server, redis-benchmark tries for ever.
+    // redis-benchmark retries forever once the server is gone.
     void server.waitForExit().then(() => load.kill())
   })
   const peaks = groups.map((group) => Math.round(Number(readFileSync(`${group}/${peakFile}`, 'utf8')) / MB))

@@ -1,8 +1,8 @@
 /**
- * Contest [Adapter]: runs the same load on several contestants for some rounds, and returns the medians.
+ * Runs the same load against several contestants for a number of rounds and returns the medians.
  *
- * All servers are running, but only one contestant is under load at a time, and the order changes every round. CPU time is read
- * before and after each run, when replication has finished.
+ * All servers stay up, but only one contestant is under load at a time, and the order rotates every round. CPU time is
+ * sampled before and after each run, once replication has caught up.
  */
 import type { ChildServer } from '../support/child-server.ts'
 import { percentile, runLanes } from './closed-loop.ts'
@@ -14,16 +14,16 @@ import type { Run } from './workloads.ts'
 
 export interface Contestant {
   readonly side: Side
-  /** Returns the measured figures by name. */
+  /** Returns the measurements by name. */
   run(requests: number): Promise<Record<string, number>>
 }
 
 export type Figures = Readonly<Record<string, number>>
 
-/** This share of the requests runs before the first round, so that warm-up is not measured. */
+/** Fraction of the request count that is run as an unmeasured warm-up. */
 const WARM_UP_SHARE = 0.5
 
-/** Returns figures in the order of the contestants. `cpuPerMillion` counts all processes of a side. */
+/** Returns stats in contestant order. `cpuPerMillion` covers all processes of a side. */
 export async function contest(
   contestants: readonly Contestant[],
   requests: number,
@@ -33,8 +33,8 @@ export async function contest(
 }
 
 /**
- * For two contestants: each figure comes from the round with its median ratio. The speed of a shared machine changes within
- * seconds, so of two separate medians one may come from a fast phase and the other from a slow one.
+ * Compares two contestants, taking each metric from the round with the median ratio. A shared machine's speed varies
+ * from second to second, so two independent medians could come from a fast and a slow period.
  */
 export async function pairedContest(
   contestants: readonly Contestant[],
@@ -73,7 +73,7 @@ async function runRounds(
   return found
 }
 
-/** The same run of redis-benchmark for two nodes, each alone and with nothing else in its store. */
+/** Runs the same redis-benchmark workload against two standalone servers, flushing both first. */
 export async function contestOfNodes(
   servers: readonly ChildServer[],
   run: Run,
@@ -93,7 +93,7 @@ export async function contestOfNodes(
   return pairedContest(contestants, requests, rounds)
 }
 
-/** The bench's own client, for what redis-benchmark cannot send. */
+/** A contestant driven by the closed-loop client, for workloads that redis-benchmark cannot produce. */
 export function contestantOfLanes(side: Side, map: SlotMap, shape: LoadShape): Contestant {
   const lanes = lanesOf(side.ports, map, shape)
   return {

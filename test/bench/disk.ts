@@ -1,6 +1,7 @@
 /**
- * Disk [Adapter]: npm run bench -- --only disk: nodes with a disk beside redis-server with the same appendfsync, alone and with three
- * copies. --only snapshot: what clients notice of a snapshot of five million keys, and how fast these are loaded.
+ * Persistence benchmarks. `npm run bench -- --only disk` compares nodes with redis-server at the same appendfsync
+ * setting, standalone and with three copies. `--only snapshot` measures the impact on clients of a five-million-key
+ * snapshot, and how fast that snapshot loads.
  */
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -29,7 +30,7 @@ const LOADS = [
 const SNAPSHOT_KEYS = 5_000_000
 const VALUE_BYTES = 100
 
-/** Runs with a function that returns the flags of one more server with a disk. */
+/** Passes `run` a function that returns persistence flags with a new data directory on each call. */
 async function withDisks(run: (flagsOf: () => string[]) => Promise<void>): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'hypercache-bench-'))
   try {
@@ -136,7 +137,7 @@ export function measureSnapshot(report: Report): Promise<void> {
   })
 }
 
-/** The former log is freed after the snapshot, and clients can notice that too. */
+/** The old log is reclaimed after the snapshot, which can also affect client latency. */
 function isFreeingFiles({ pid }: ChildServer): boolean {
   const folder = `/proc/${pid}/fd`
   return readdirSync(folder).some(

@@ -1,6 +1,6 @@
 /**
- * Embedded [Adapter]: npm run bench -- --only embedded: how long nodes take to start in the process of a user who has installed the
- * package. These figures are wall times against fixed limits, so they need a quiet machine.
+ * Measures the startup time of nodes embedded in an application that has installed the package (`npm run bench --
+ * --only embedded`). Wall-clock times are checked against fixed limits, so run it on an idle machine.
  */
 import { consumerProject, VITEST } from '../embedding/consumer-project.ts'
 import { pack } from '../support/packed.ts'

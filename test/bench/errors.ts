@@ -1,9 +1,9 @@
 /**
- * Errors [Data, Rule]: counts the errors that clients received, by their text.
+ * Counts client errors by message.
  */
 export type Errors = Map<string, number>
 
-/** Texts that differ only in their numbers count as the same error. */
+/** Messages that differ only in numbers count as the same error. */
 export function countError(errors: Errors, text: string): void {
   const known = text.replace(/\d+/g, '#')
   errors.set(known, (errors.get(known) ?? 0) + 1)

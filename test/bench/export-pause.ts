@@ -1,7 +1,11 @@
 /*
- * node --import tsx test/bench/export-pause.ts [KEYS]: after `npm run build`, exports a million mixed keys from a default mesh of
- * three, through the primary and through a replica, while clients overwrite random keys. It prints the latency of these writes, and
- * exits with 1 if one of them took 200 ms or more during an export. The line without an export shows the noise of the machine.
+ * Measures write latency during an export. Run `npm run build` first.
+ *
+ *   node --import tsx test/bench/export-pause.ts [KEYS]
+ *
+ * Exports a million keys of mixed types from a default three-node mesh, via the primary and via a replica, while
+ * clients overwrite random keys. Exits with 1 if any write takes 200 ms or more during an export. The "no export" line
+ * shows the machine's baseline noise.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MALLOC_ENVIRONMENT } from '../../src/tuning/malloc.ts'
@@ -21,7 +25,7 @@ const mesh = await MeshProcesses.start(3, ['--placement', 'auto'], [], MALLOC_EN
 const [primary, replica] = await mesh.byRank()
 const random = new Prng(1)
 
-/** Writes while `work` runs. Returns the longest wait for a pipeline, in milliseconds. */
+/** Keeps writing while `work` runs. Returns the maximum pipeline latency in milliseconds. */
 async function measure(title: string, work: () => Promise<unknown>): Promise<number> {
   const waitsMs: number[] = []
   let isOver = false

@@ -1,4 +1,7 @@
-/** Families [Adapter]: `npm run bench -- --only families`: HyperLogLogs, geo and field expiry at pipeline 16, each beside its oracle. */
+/**
+ * Benchmarks HyperLogLog, geo and hash field expiry commands at pipeline 16 against Redis or Valkey (`npm run bench --
+ * --only families`).
+ */
 import { Prng } from '../support/prng.ts'
 import { hasServer, type ServerKind, startServer } from '../support/real-redis.ts'
 import { contestOfNodes } from './contest.ts'
@@ -8,10 +11,10 @@ import { startNode } from './sides.ts'
 import { runOf } from './streams.ts'
 import { type Run, requestsOf } from './workloads.ts'
 
-/** redis-benchmark makes a place in a square of ten degrees of it. */
+/** redis-benchmark expands this to random coordinates within a 10 by 10 degree square. */
 const PLACE = '__rand_int__e-4 __rand_int__e-4'
 
-/** Requests that add one element for each number that redis-benchmark draws. */
+/** Builds requests that add one element for every possible value of __rand_int__. */
 function filling(head: string, wordsOf: (number: string) => string[]): string[][] {
   return Array.from({ length: KEY_SPACE / 1000 }, (_, page) => [
     ...head.split(' '),

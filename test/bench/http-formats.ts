@@ -1,5 +1,5 @@
 /**
- * HTTP formats [Adapter]: the bytes of a REST response in each format, and the processor time that a running node spends on it.
+ * Measures the size and CPU cost of a REST response in each format, against a running node.
  *
  *   node --import tsx test/bench/http-formats.ts http://127.0.0.1:8379
  */
@@ -13,7 +13,7 @@ const FORMATS = {
   gzip: { 'accept-encoding': 'gzip' },
   MessagePack: { accept: 'application/msgpack' },
 }
-/** The records in the value, and the requests to measure. */
+/** Pairs of [records per value, request count]. */
 const SIZES = [
   [1, 3000],
   [80, 1000],

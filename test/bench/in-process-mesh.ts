@@ -1,9 +1,8 @@
 /**
- * In-process mesh [Adapter]: in-process-mesh PLACEMENT PORT PORT ...: runs several nodes in one process, each with its own client port. The
- * difference to a mesh of separate processes shows the cost of the transport.
+ * Runs several nodes in one process, each with its own client port. Comparing this with a multi-process mesh isolates
+ * the cost of the transport. Usage: in-process-mesh PLACEMENT PORT PORT ...
  *
- * The nodes are built as in production, but their datagrams and links go through memory, not through sockets. The process runs
- * until it is killed.
+ * The nodes are built as in production, but datagrams and links use memory instead of sockets. Runs until killed.
  */
 import { randomBytes } from 'node:crypto'
 import { startServer } from '../../resp/index.ts'

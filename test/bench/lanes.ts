@@ -1,8 +1,8 @@
 /**
- * Lanes [Rule]: builds the requests for closed-loop.ts: which connection asks which node for which keys.
+ * Builds the requests for closed-loop.ts, assigning a node and keys to each connection.
  *
- * Keys are chosen at random, in advance, from the keys that loadKeys has written. A lane can be limited to keys whose primary is
- * the connected node, or to keys whose primary is another node.
+ * Keys are chosen in advance, at random, from those written by loadKeys. A lane can be restricted to keys whose primary
+ * is the connected node, or to keys whose primary is another node.
  */
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { encodeRequest, type Reply } from '../support/reply.ts'
@@ -21,13 +21,13 @@ export interface LoadShape {
   readonly connections: number
   readonly pipeline: number
   readonly manner: Manner
-  /** WAIT 1 after every so many commands; 0: none. */
+  /** Sends WAIT 1 after every N commands. 0 disables it. */
   readonly waitEvery?: number
   readonly greeting?: readonly string[] | undefined
 }
 
 const BATCHES = 64
-/** Far more than needed: with three nodes, about one random key in three fits, or more. */
+/** A generous bound: with three nodes, at least about one in three random keys qualifies. */
 const DRAWS_MAX = 1000
 const VALUE = 'xxx'
 const ANSWER_BYTES = { SET: '+OK\r\n'.length, GET: `$3\r\n${VALUE}\r\n`.length }

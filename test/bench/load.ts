@@ -1,5 +1,5 @@
 /**
- * Load [Adapter]: runs redis-benchmark as a child process, and fills a server with keys.
+ * Helpers that run redis-benchmark as a child process and fill a server with keys.
  */
 import { spawn } from 'node:child_process'
 import net from 'node:net'
@@ -10,7 +10,7 @@ import type { Run } from './workloads.ts'
 export const KEY_SPACE = 100_000
 export const CONNECTIONS = 50
 
-/** Runs redis-benchmark to its end; returns requests per second. */
+/** Runs redis-benchmark to completion and returns requests per second. */
 export async function benchmark(server: ChildServer, run: Run, requests: number): Promise<number> {
   const { workload, valueSize, pipeline } = run
   const what = workload.test === undefined ? (workload.command ?? []) : ['-t', workload.test]
@@ -32,8 +32,8 @@ export async function redisBenchmark(...words: Parameters<typeof runRedisBenchma
 }
 
 /**
- * `flags` are one-letter options of redis-benchmark, `what` its last arguments. An error reply ends redis-benchmark, and this
- * function throws. The rate does not include the start of the program. With --threads the program notices its end only every 250 ms.
+ * `flags` are single-letter redis-benchmark options. Throws on an error reply, which makes redis-benchmark exit. The
+ * rate excludes process startup. With --threads, redis-benchmark checks for completion only every 250 ms.
  */
 export async function runRedisBenchmark(
   port: number,
@@ -45,7 +45,8 @@ export async function runRedisBenchmark(
   const words = Object.entries(all).flatMap(([flag, value]) => [`-${flag}`, String(value)])
   const text = await outputOf('redis-benchmark', ['-h', '127.0.0.1', ...words, '--csv', ...what])
   const line = text.trim().split('\n').at(-1) ?? ''
-  // The first column is the command, which may hold quotes. Six latencies follow the rate, and p99 is the last but one.
+  // Index from the end, since the first column (the command) may contain quotes. Six latencies follow the rate; p99 is
+  // second to last.
   const columns = line.split('","')
   const perSecond = Number(columns.at(-7))
   if (!(perSecond > 0)) throw new Error(`redis-benchmark ${what.join(' ')} at port ${port}:\n${text}`)
@@ -69,7 +70,10 @@ const BATCH = 100
 const BATCHES_IN_FLIGHT = 10
 const OK_BYTES = '+OK\r\n'.length
 
-/** SETs keys 0 to count - 1, twelve digits after the prefix, with values of `valueBytes` and these `options`; returns the seconds taken. */
+/**
+ * SETs keys 0 to count - 1 (the prefix plus twelve digits) to values of `valueBytes` bytes, passing `options` to SET.
+ * Returns the elapsed seconds.
+ */
 export function loadKeys(
   port: number,
   count: number,

@@ -1,10 +1,13 @@
 /**
- * Many keys [Adapter]: node --import tsx test/bench/many-keys.ts [--keys 24000000] [--sample 1000000] [--only load,evict]: measures
- * the compiled server with very many small keys, and checks that maxmemory is respected. Not part of CI. Build first.
+ * Benchmarks the compiled server with tens of millions of small keys and checks that it respects maxmemory. Not part of
+ * CI. Build first.
  *
- * A key is k and seven or more digits. Its value is eight digits computed from the key, so every sampled read is checked. Keys
- * get longer during the run, so the memory of short keys must be reused for long keys: `evict` shows how far RSS exceeds the
- * limit. Exits with 1 when a value is missing or wrong, or when used_memory exceeds maxmemory by more than 5 %.
+ *   node --import tsx test/bench/many-keys.ts [--keys 24000000] [--sample 1000000] [--only load,evict]
+ *
+ * A key is "k" followed by seven or more digits. Its value is eight digits derived from the key, so every sampled read
+ * can be verified. Keys get longer during the run, so memory freed by short keys must be reused for long ones; `evict`
+ * shows how far RSS exceeds the limit. Exits with 1 if a value is missing or wrong, or if used_memory exceeds maxmemory
+ * by more than 5%.
  */
 import net from 'node:net'
 import { ChildServer } from '../support/child-server.ts'
@@ -59,13 +62,13 @@ interface Pipeline {
   readonly count: number
   /** The i-th request. */
   request(i: number): string
-  /** Bytes of the i-th reply; the reply itself is checked by `check`. */
+  /** Length of every reply. `check` verifies the content. */
   readonly replyBytes: number
   /** Called for each complete reply, in order. */
   check(i: number, chunk: Buffer, at: number): void
 }
 
-/** Sends all requests (one at least) over one socket; every reply is `replyBytes` long, or `check` throws. */
+/** Sends all requests (at least one) over one socket. Every reply must be `replyBytes` long, or `check` throws. */
 function run(port: number, pipeline: Pipeline): Promise<void> {
   return new Promise((resolve, reject) => {
     const { count, replyBytes } = pipeline
@@ -177,7 +180,7 @@ async function loadAndRead(): Promise<boolean> {
   }
 }
 
-/** Loads far more than fits, in ten steps, looking at memory after each. */
+/** Loads far more data than fits, in ten steps, and samples memory usage after each. */
 async function stayWithin(policy: string): Promise<boolean> {
   const limit = limitMegabytes * 2 ** 20
   const server = await start(['--maxmemory', `${limitMegabytes}mb`, '--maxmemory-policy', policy])

@@ -1,6 +1,6 @@
 /**
- * Measures [Adapter]: measurements other than throughput: memory per key, the longest stall while keys are loaded, start-up time
- * and idle memory. Every measurement starts and stops its own server.
+ * Measurements other than throughput: memory per key, the longest stall while loading keys, startup time and idle
+ * memory. Each measurement starts and stops its own server.
  */
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -20,7 +20,7 @@ export const median = (numbers: readonly number[]): number => {
 
 const settle = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
-/** The same measure of both sides, `times` times, each side first in turn. */
+/** Measures both sides `times` times, alternating which goes first. */
 export async function inTurn<Side, Found>(
   times: number,
   ours: Side,
@@ -43,7 +43,7 @@ async function usedMemory(server: ChildServer): Promise<number> {
   return Number(/used_memory:(\d+)/.exec(String(reply.value))?.[1])
 }
 
-/** Bytes a key costs: `count` keys of 16 bytes with values of 100, loaded into an empty server. */
+/** Measures memory per key by loading `count` 16-byte keys with 100-byte values into an empty server. */
 export async function bytesPerKey(
   start: Starter,
   count: number,
@@ -101,7 +101,7 @@ export async function stallDuring(server: ChildServer, work: () => Promise<void>
   }
 }
 
-/** From spawn to the first PONG. */
+/** Time from spawn to the first PONG. */
 export async function startMs(start: Starter): Promise<number> {
   ChildServer.pingEveryMs = 2
   const server = await start()

@@ -1,9 +1,11 @@
 /**
- * Mesh bench [Adapter]: npm run bench -- --mesh [--quick] [--only set,wait,get,latency,encrypted,compressed] [--rounds 3] [--json file]: compares three
- * of our nodes (three copies, quorum writes) with redis-server and two replicas, in one run.
+ * Compares a three-node mesh (three copies, quorum writes) with redis-server plus two replicas.
  *
- * Each comparison uses the same client program and the same number of connections and keys on both sides. With two cores and four
- * processes the CPU is the bottleneck, so CPU time has its own rows. The targets are constants in this file.
+ *   npm run bench -- --mesh [--quick] [--only set,wait,get,latency,encrypted,compressed]
+ *                           [--rounds 3] [--json file]
+ *
+ * Both sides use the same client and the same number of connections and keys. With four processes on two cores the CPU
+ * is the bottleneck, so CPU time is reported separately. The targets are constants in this file.
  */
 import { createHash } from 'node:crypto'
 import type { Reply } from '../support/reply.ts'
@@ -41,7 +43,7 @@ const IN_PROCESS_GET_SHARE = 2
 const DIRECT_SHARE = 0.85
 const ENCRYPTED_SHARE = 0.85
 
-/** For runs of one or two seconds. */
+/** Sized so that a run takes one to two seconds. */
 const SET_REQUESTS: Readonly<Record<number, number>> = { 1: 60_000, 16: 500_000, 64: 700_000 }
 const GET_REQUESTS: Readonly<Record<number, number>> = { 1: 80_000, 16: 800_000 }
 const WAIT_REQUESTS: Readonly<Record<number, number>> = { 1: 40_000, 16: 80_000 }
@@ -80,7 +82,7 @@ class MeshBench {
     this.#map = map
   }
 
-  /** Loads equally many keys on both sides: half without a tag, half with the tags that redis-benchmark uses. */
+  /** Loads the same number of keys on both sides: half untagged, half with the hash tags that redis-benchmark uses. */
   async prepare(): Promise<void> {
     await this.#aware('SET', 16).run(10_000)
     const tagged = await tagsChosen(this.#mesh.ports[0]!)
@@ -117,7 +119,7 @@ class MeshBench {
     }
   }
 
-  /** Both meshes are fresh, so that they hold the same keys. */
+  /** Starts two new meshes, so that both hold the same keys. */
   async #withLinks(
     flags: readonly string[],
     otherFlags: readonly string[],
@@ -227,7 +229,7 @@ class MeshBench {
 
   // Contestants
 
-  /** redis-benchmark --cluster, which uses the keys of one slot of each node. */
+  /** redis-benchmark --cluster, which uses one slot per node. */
   #aware(command: 'SET' | 'GET', pipeline: number): Contestant {
     const flags = { P: pipeline, r: TAGGED_KEYS }
     return redisBenchmarkOf(this.#mesh, flags, ['--cluster', ...TAGGED_COMMANDS[command]])
@@ -295,7 +297,7 @@ class MeshBench {
   }
 }
 
-/** Records as an application would cache them: the same names, with numbers and ids that differ. */
+/** Generates typical application records: identical field names with varying numbers and IDs. */
 function jsonOf(bytes: number): string {
   const records = Array.from({ length: bytes / 64 }, (_, id) => {
     const sku = createHash('sha1').update(String(id)).digest('hex').slice(0, 12)
@@ -310,7 +312,7 @@ function jsonOf(bytes: number): string {
   return JSON.stringify(records).slice(0, bytes)
 }
 
-/** One thread: with more of them the client would take the cores from the servers. */
+/** Uses a single thread, so the client does not take cores from the servers. */
 function redisBenchmarkOf(
   side: Side,
   flags: Readonly<Record<string, number>>,

@@ -1,8 +1,8 @@
 /**
- * Pattern load [Adapter]: the clients that are libraries: a pattern in a hundred loops over a few ioredis connections, and the
- * queues and workers of BullMQ.
+ * Load generators built on client libraries: an application pattern run by 100 concurrent loops over a few ioredis
+ * connections, and BullMQ queues and workers.
  *
- * An operation is a command, a transaction, or a job from `add` to its completion. The first error ends the run.
+ * An operation is a command, a transaction, or a job from `add` to completion. The first error aborts the run.
  */
 import { Queue, Worker } from 'bullmq5'
 import { Redis } from 'ioredis'
@@ -12,14 +12,14 @@ import type { Clients, Work } from './sample.ts'
 
 const LOOPS = 100
 const JOB_LOOPS = 30
-/** Longer than the mesh takes to answer TIMEOUT. */
+/** Longer than the mesh takes to reply with TIMEOUT. */
 const ANSWER_MS = 6000
 const HOST = '127.0.0.1'
 
 class Loops {
   #waitsMs: number[] = []
 
-  /** Runs `count` loops until they have made `turns` in all, or until `seconds` have passed. */
+  /** Runs `count` concurrent loops for `iterations` iterations in total, or until `seconds` have elapsed. */
   async run(
     count: number,
     turn: (loop: number, n: number) => Promise<unknown>,
@@ -38,7 +38,7 @@ class Loops {
     return { ...work, p99Ms: percentile(Float64Array.from(this.#waitsMs).sort(), 0.99) }
   }
 
-  /** Counts one operation. */
+  /** Runs one operation and records its latency. */
   async measure(send: () => Promise<unknown>): Promise<unknown> {
     const sentMs = performance.now()
     const reply = await send()
@@ -47,10 +47,10 @@ class Loops {
   }
 }
 
-/** Connects once to each of `ports`, and writes the data that the pattern begins with. */
+/** Opens one connection per port and writes the pattern's initial data. */
 export async function openPattern(pattern: Pattern, ports: readonly number[], isMesh: boolean) {
   const loops = new Loops()
-  // Without a retry strategy a lost connection fails its commands. By default ioredis would send them again and say nothing.
+  // Disable retries so that a lost connection fails its commands. By default ioredis would silently resend them.
   const options = { host: HOST, commandTimeout: ANSWER_MS, retryStrategy: null, lazyConnect: true }
   const connections = ports.map((port) => new Redis({ ...options, port }))
   for (const connection of connections) {
@@ -100,7 +100,7 @@ export async function openBullmq(ports: readonly number[]): Promise<Clients> {
     })
   const run = (turns: number): Promise<Work> =>
     Promise.race([failure, loops.run(JOB_LOOPS, (loop) => loops.measure(() => runJob(loop)), turns)])
-  // A new connection sends the whole text of each script once. These first jobs keep that out of the sample.
+  // A new connection sends each script's full source once. These warm-up jobs keep that cost out of the sample.
   await run(JOB_LOOPS)
   return { run, close: () => Promise.all([...workers, ...queues].map((one) => one.close())) }
 }

@@ -1,25 +1,25 @@
 /**
- * Patterns [Table]: twenty patterns of real applications on hot keys: locks, counters, feeds, queues, sessions, rate limiters ...
- * A second table has the transactions of two libraries.
+ * Twenty real-world access patterns on hot keys (locks, counters, feeds, queues, sessions, rate limiters, etc.), plus
+ * the transactions sent by two popular libraries.
  *
- * Each row is a pattern. `prepare` runs before each measurement, so that every measurement begins with the same data. Each client
- * calls `turn` in a loop. No two patterns share a key.
+ * `prepare` runs before each measurement, so every measurement starts from the same data. Each client calls `iterate`
+ * in a loop. No two patterns share a key.
  */
 export type Word = string | number
 export type Command = readonly [name: string, ...args: Word[]]
 
 export interface Client {
   request(...command: Command): Promise<unknown>
-  /** MULTI, the commands, EXEC. */
+  /** Wraps the commands in MULTI/EXEC. */
   transaction(...commands: readonly Command[]): Promise<unknown>
 }
 
 export interface Pattern {
   readonly name: string
-  /** READ level of the mesh for all clients of the pattern; ONE by default. */
+  /** Read consistency level for all clients of the pattern. Defaults to ONE. */
   readonly readLevel?: 'QUORUM'
   readonly prepare: readonly Command[]
-  /** `n` counts the turns of all clients of the pattern. */
+  /** `n` is an iteration counter shared by all clients of the pattern. */
   turn(client: Client, n: number): Promise<unknown>
 }
 
@@ -104,7 +104,7 @@ export const PATTERNS: readonly Pattern[] = [
       ...filled(['HSET', 'large-hash'], HASH_FIELDS, (i) => [`field ${i}`, 'value']),
     ],
     async turn({ request }, n) {
-      // Half of these fields are there already.
+      // Half of these fields already exist.
       await request('HSETNX', 'large-hash', `field ${n % (2 * HASH_FIELDS)}`, 'value')
       await request('HGET', 'large-hash', `field ${(n * 7919) % HASH_FIELDS}`)
     },
@@ -220,7 +220,7 @@ export const TRANSACTIONS: readonly Pattern[] = [
       transaction(['SADD', 'sidekiq:queues', 'default'], ['LPUSH', 'queue:default', SIDEKIQ_JOB]),
   },
   {
-    // This is what the cache of Django sends for set_many.
+    // The commands that Django's cache backend sends for set_many.
     name: 'set-many',
     prepare: [],
     turn({ transaction }, n) {

@@ -1,8 +1,9 @@
 /**
- * Peer loads [Table]: the loads of `npm run bench -- --peers`, in groups that share their servers.
+ * Workloads for `npm run bench -- --peers`. Workloads in a group share their servers.
  *
- * Each load gets three ports, and has a third of its connections at each. The three are the same port when the clients are at the
- * primary. So every side has the same client processes and connections, wherever the clients are.
+ * Each workload gets three ports and opens a third of its connections to each. When clients connect only to the
+ * primary, all three are the same port. Every configuration therefore has the same number of client processes and
+ * connections.
  */
 import { encodeRequest } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
@@ -14,7 +15,7 @@ import type { Clients, Work } from './sample.ts'
 
 export interface Load {
   readonly name: string
-  /** The length of the cold sample. Later samples are sized by the time that the one before has taken. */
+  /** Iteration count of the cold sample. Each later sample is sized from the duration of the previous one. */
   readonly turns: number
   /** Writes the keys of the load. Loads with the same function share their keys. */
   readonly fill?: (port: number) => Promise<unknown>
@@ -25,19 +26,19 @@ export interface Group {
   readonly name: string
   /** Each side is one server without replicas. */
   readonly isAlone?: true
-  /** The mean length of a sample. */
+  /** Mean sample duration. */
   readonly seconds: number
   readonly loads: readonly Load[]
 }
 
 const CONNECTIONS_EACH = 17
-/** More connections wait for replies at once than a node has buffers of full size. */
+/** Enough that the connections awaiting replies outnumber a node's full-size buffers. */
 const CROWD_EACH = 200
 const VALUE = 'v'.repeat(100)
 const EXPIRY = ['EX', '3600']
 const EXPIRING = 'page:'
 const WRITE_SHARE = 0.1
-/** Of all lanes at one port. With three ports, these commands reach most of the keys. */
+/** Total across all lanes of one port. With three ports, these commands cover most of the keys. */
 const PORT_COMMANDS = 2048 * CONNECTIONS_EACH
 const REPLY_BYTES = { SET: '+OK\r\n'.length, GET: `$${VALUE.length}\r\n${VALUE}\r\n`.length }
 
@@ -94,8 +95,9 @@ function loadOf(pattern: Pattern, turns: number): Load {
 }
 
 /**
- * A test of redis-benchmark, in one process for each port. The test fills `key`, which is deleted before each sample. This client
- * connects within the sample. That costs our nodes some tens of milliseconds, so longer samples (--seconds) are more exact.
+ * Runs a built-in redis-benchmark test, one process per port. The test fills `key`, which is deleted before each
+ * sample. The sample includes connection setup, which costs our nodes tens of milliseconds, so longer samples
+ * (--seconds) are more accurate.
  */
 function benchmark(test: string, pipeline: number, key?: string): Load['open'] {
   const flags = { c: CONNECTIONS_EACH, P: pipeline, d: VALUE.length, r: KEY_SPACE }
@@ -148,8 +150,8 @@ function mixedLane(pipeline: number, connections: number): Omit<Lane, 'port'> {
 }
 
 /**
- * Each port gets the same number of requests, so that the fastest node cannot take the work of the others. The time runs from the
- * first request of any part to the last reply, and the p99 is that of the slowest part.
+ * Sends each port the same number of requests, so the fastest node cannot take over the others' work. The duration runs
+ * from the first request to the last reply across all ports, and the p99 is that of the slowest port.
  */
 function inEqualParts(
   ports: readonly number[],

@@ -1,15 +1,15 @@
 /**
- * Peer report [Adapter]: prints the samples of `npm run bench -- --peers`, and their targets, as Markdown tables.
+ * Prints the results and targets of `npm run bench -- --peers` as Markdown tables.
  *
- * A warm figure is the median of the rounds. A ratio is the median of the ratios of the rounds, because the two samples of one
- * round have had about the same machine.
+ * A warm value is the median across rounds. A ratio is the median of the per-round ratios, because two samples from the
+ * same round ran under similar machine conditions.
  */
 import { geometricMean, median } from './measures.ts'
 import { FIGURES, type Figure, NO_LEASES, REDIS, TARGETS, type Target, VALKEY } from './peer-targets.ts'
 import { format } from './report.ts'
 import type { Series, SeriesName } from './sample.ts'
 
-/** The cells of a row by the heads of their columns. */
+/** A table row, keyed by column header. */
 type Cells = Readonly<Record<string, string | undefined>>
 
 const COLUMNS = [
@@ -40,7 +40,7 @@ export function printSeries(title: string, all: readonly Series[]): void {
   )
 }
 
-/** Prints the targets of which something was measured, and returns these rows. */
+/** Prints the targets that have at least one measurement, and returns those rows. */
 export function printTargets(all: readonly Series[]): Cells[] {
   const rows = TARGETS.flatMap((target): Cells[] => {
     const [what, , clients, figure, against, bound] = target
@@ -95,7 +95,7 @@ export function ratioOf(
   return median(ours.rounds.map((sample, round) => sample[figure] / theirs.rounds[round]![figure]))
 }
 
-/** Columns without any content are left out. */
+/** Omits empty columns. */
 function printTable(rows: readonly Cells[]): void {
   if (rows.length === 0) return
   const heads = Object.keys(rows[0]!).filter((head) => rows.some((row) => row[head]))

@@ -1,5 +1,5 @@
 /**
- * Peer targets [Table]: the ratios that `npm run bench -- --peers` should find. They apply to links without encryption.
+ * Target ratios for `npm run bench -- --peers`. They apply to unencrypted links.
  */
 import { PATTERNS } from './patterns.ts'
 import type { Place, SeriesName } from './sample.ts'
@@ -13,13 +13,13 @@ export type Figure = keyof typeof FIGURES
 
 export type Target = readonly [
   what: string,
-  /** The figure is the geometric mean over the loads, or that of the worst load. */
+  /** The result is either the geometric mean across the loads or the value of the worst load. */
   loads: readonly [combine: 'mean' | 'worst', ...names: string[]],
   clients: Place,
   figure: Figure,
-  /** The baseline is the series whose name differs in this from ours. */
+  /** Overrides applied to our series name to select the baseline series. */
   against: Partial<SeriesName>,
-  /** The lowest ratio for throughput, and the highest for processor time. */
+  /** Minimum ratio for throughput, maximum ratio for CPU time. */
   bound: number,
 ]
 

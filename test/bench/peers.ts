@@ -1,11 +1,16 @@
 /**
- * Peers [Adapter]: npm run bench -- --peers [--rounds 5] [--only name,name] [--sides name,name] [--clients primary|all] [--quick]
- * [--seconds 2] [--valkey PATH] [--against FOLDER] [--idle SECONDS] [--json file] [--chart file]: three nodes beside redis-server and
- * Valkey with two replicas, all with default settings. --only takes the names of groups and loads in peer-loads.ts, and warm-up.
+ * Compares a three-node mesh with redis-server and Valkey (each with two replicas), all with default settings.
  *
- * Each group of loads gets fresh servers. The first sample of a load on them is its cold one. In a round each load runs once on
- * every side, with the same number of turns, and the order of the sides changes. So a warm server has run all loads of its group,
- * and is not optimised for one alone. The first error ends the bench, and the exit handlers then kill all servers.
+ *   npm run bench -- --peers [--rounds 5] [--only name,name] [--sides name,name] [--clients primary|all]
+ *                            [--quick] [--seconds 2] [--valkey PATH] [--against DIRECTORY] [--idle SECONDS]
+ *                            [--json file] [--chart file]
+ *
+ * --only takes group and load names from peer-loads.ts, or "warm-up".
+ *
+ * Each group of loads gets new servers, and a load's first sample on them is its cold sample. In each round, every load
+ * runs once on every side with the same iteration count, and the order of the sides varies. A warm server has therefore
+ * run all loads in its group and is not JIT-optimized for just one. The first error aborts the benchmark, and the exit
+ * handlers kill all servers.
  */
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
@@ -30,14 +35,14 @@ import { measureWarmUp } from './warm-up.ts'
 export interface PeerOptions {
   readonly rounds: number
   readonly isQuick: boolean
-  /** The mean length of a sample, instead of that of each group. */
+  /** Overrides each group's mean sample duration. */
   readonly seconds: number | undefined
-  /** Empty: everything but the warm-up. */
+  /** An empty list selects everything except the warm-up benchmark. */
   readonly only: readonly string[]
   readonly sides: readonly string[] | undefined
   readonly clients: readonly string[] | undefined
   readonly valkey: string | undefined
-  /** The folder of another compiled checkout. */
+  /** Directory of another compiled checkout. */
   readonly other: string | undefined
   readonly idleSeconds: number
   readonly json: string | undefined
@@ -53,7 +58,7 @@ interface Peer {
   readonly one?: () => Promise<ChildServer>
 }
 
-/** A running side, and the place of its clients. */
+/** A running side and where its clients connect. */
 interface Entrant {
   readonly name: string
   readonly side: Side
@@ -157,7 +162,7 @@ async function measureGroup(group: Group, peers: readonly Peer[], options: PeerO
 async function startEntrants(group: Group, peers: readonly Peer[], options: PeerOptions): Promise<Entrant[]> {
   const entrants: Entrant[] = []
   for (const { groups, name, one, places, three } of peers) {
-    // A side that has only the primary is the baseline for both places.
+    // A side whose clients can only use the primary is the baseline for both client placements.
     const isFixed = group.isAlone || !places.includes('all')
     const wanted = isFixed
       ? (['primary'] as const)
@@ -175,7 +180,7 @@ async function fill(side: Side, loads: readonly Load[]): Promise<void> {
   for (const write of new Set(loads.map((load) => load.fill))) await write?.(await primaryOf(side))
 }
 
-/** Runs each load on a spare server, so that no cold sample pays for the cold code of a client. */
+/** Runs each load against a throwaway server, so cold samples do not include the client's own JIT warm-up. */
 async function warmClients(loads: readonly Load[]): Promise<void> {
   const side = sideOfOne(await startRealRedis())
   await fill(side, loads)
@@ -184,7 +189,7 @@ async function warmClients(loads: readonly Load[]): Promise<void> {
   await side.kill()
 }
 
-/** Another entrant begins with each pass and load, and every second pass runs backwards. */
+/** Rotates the starting entrant with each pass and load, and reverses the order on every other pass. */
 function orderOf(count: number, pass: number, load: number): number[] {
   const order = Array.from({ length: count }, (_, turn) => (pass + load + turn) % count)
   return pass % 2 === 0 ? order : order.reverse()

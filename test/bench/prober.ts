@@ -1,8 +1,8 @@
 /**
- * Prober [Adapter]: prober PORT: a separate process that sends a PING every millisecond and measures the latencies.
+ * A separate process that sends a PING every millisecond and measures latency. Usage: prober PORT
  *
- * The prober does not wait for replies, so a stalled server does not lower the rate. The prober also reports the longest delay of
- * its own timer, which shows the noise of the machine. When standard input ends, the prober prints one line of JSON and exits.
+ * It does not wait for replies, so a stalled server does not lower the request rate. It also reports the maximum lag of
+ * its own timer as a measure of machine noise. When stdin closes, it prints one line of JSON and exits.
  */
 import net from 'node:net'
 

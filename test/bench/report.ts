@@ -1,7 +1,6 @@
 /**
- * Report [Adapter]: prints the results of two sides as a Markdown table, row by row, and can write the rows to a JSON file.
- *
- * Each row shows the ratio of the two sides. A row with a target also shows whether the ratio meets the target.
+ * Prints a comparison of two systems as a Markdown table, row by row, and optionally writes it to a JSON file. Each row
+ * shows the ratio between the two and whether it meets the row's target, if any.
  */
 import { writeFileSync } from 'node:fs'
 
@@ -10,11 +9,11 @@ export interface Row {
   readonly unit: string
   readonly ours: number
   readonly theirs: number
-  /** Is a bigger number better? */
+  /** True if higher is better. */
   readonly isRate: boolean
   /** The name of the baseline, if the rows have different baselines. */
   readonly against?: string
-  /** The minimum ratio for a rate; the maximum ratio for any other figure. */
+  /** Minimum ratio for a rate, maximum ratio otherwise. */
   readonly target?: number | undefined
 }
 
@@ -42,7 +41,7 @@ export class Report {
     console.log(this.#line(row))
   }
 
-  /** Writes all rows and the `facts` about the run as JSON. */
+  /** Writes all rows and the run's `metadata` as JSON. */
   write(file: string, facts: object): void {
     const rows = this.rows.map((row) => ({ ...row, holds: holds(row) }))
     writeFileSync(file, `${JSON.stringify({ ...facts, rows }, null, 2)}\n`)

@@ -1,6 +1,6 @@
 /**
- * REST [Adapter]: the rows of `npm run bench -- --only rest`: the processor time of commands over REST and over RESP, on one node
- * and on a mesh of three. The requests have the headers that @upstash/redis sends from Node.js.
+ * Compares the CPU cost of commands over REST and RESP, on a standalone node and on a three-node mesh (`npm run bench
+ * -- --only rest`). Requests carry the headers that @upstash/redis sends from Node.js.
  */
 import { once } from 'node:events'
 import net from 'node:net'
@@ -69,7 +69,7 @@ async function responseLength(port: number, request: Buffer): Promise<number> {
   return response.length
 }
 
-/** REST, and RESP at the same read level. */
+/** Returns a REST and a RESP contestant with the same read consistency level. */
 async function contestants(side: Side, { clients, command, pipeline }: Load): Promise<Contestant[]> {
   const batches = Array.from({ length: KEY_COUNT / pipeline }, (_, batch) =>
     Array.from({ length: pipeline }, (_, i) => [

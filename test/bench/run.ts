@@ -1,11 +1,14 @@
 /**
- * Bench [Adapter]: npm run bench [-- --quick] [--only set,get,memory] [--json file]: compares one node with redis-server on this
- * machine, and prints Markdown. --mesh measures three nodes (mesh.ts), --peers measures them beside Redis and Valkey
- * (peers.ts), and --against compares this checkout with another one (against.ts). --only also takes the names in SUITES.
+ * Benchmark entry point. By default, compares one node with redis-server on this machine and prints Markdown.
  *
- * A figure is useful only next to the figure of redis-server from the same minute. Both servers are running, but only one is
- * under load at a time. The order changes every round, and the round with the median ratio counts. Exits with 1 after an error,
- * or when the node is so slow that something must be broken.
+ *   npm run bench [-- --quick] [--only set,get,memory] [--json file]
+ *
+ * --mesh measures three nodes (mesh.ts), --peers compares them with Redis and Valkey (peers.ts), and --against compares
+ * this checkout with another (against.ts). --only also accepts the names in SUITES.
+ *
+ * A result is meaningful only relative to redis-server measured in the same minute. Both servers stay up, but only one
+ * is under load at a time. The order alternates every round, and the round with the median ratio is reported. Exits
+ * with 1 on an error, or if the node is so slow that something must be broken.
  */
 
 import { cpus, totalmem } from 'node:os'
@@ -38,10 +41,10 @@ import { bytesPerEntry, STREAM_ENTRIES, STREAM_RUNS } from './streams.ts'
 import { measureTls } from './tls.ts'
 import { nameOf, type Run, requestsOf, runsOf } from './workloads.ts'
 
-/** Throughput below this share of redis-server's is a defect, not machine noise. */
+/** Throughput below this fraction of redis-server's indicates a bug rather than machine noise. */
 const BROKEN_SHARE = 0.05
 
-/** Suites with targets of their own. They run if --only names them; sdk also ends the full bench. */
+/** Suites with their own targets, selected with --only. The sdk suite also runs at the end of the full benchmark. */
 const SUITES: Readonly<Record<string, (report: Report, rounds: number) => unknown>> = {
   browsing: measureBrowsing,
   disk: measureDisk,

@@ -1,7 +1,7 @@
 /**
- * Sample [Adapter]: one short run of a load on one side: its throughput, its p99, and the processor time of the servers.
+ * Takes one sample (a short run of a load against one system): throughput, p99 latency and server CPU time.
  *
- * The processor time is read when all replicas have all writes, so a side that replies before it replicates still pays for that.
+ * CPU time is read after all replicas have caught up, so asynchronous replication is included in the cost.
  */
 import type { Side } from './sides.ts'
 
@@ -22,12 +22,12 @@ export interface Sample {
   readonly seconds: number
   readonly perSecond: number
   readonly p99Ms: number
-  /** Microseconds of processor time for one operation, of all servers together and of the busiest one. */
+  /** CPU microseconds per operation, summed over all servers and for the busiest server. */
   readonly allUs: number
   readonly busiestUs: number
 }
 
-/** The clients are all at the primary, or a third of them is at each node. */
+/** Clients either all connect to the primary or are split evenly across the three nodes. */
 export const PLACES = ['primary', 'all'] as const
 export type Place = (typeof PLACES)[number]
 
@@ -37,7 +37,7 @@ export interface SeriesName {
   readonly clients: Place
 }
 
-/** The samples with the same index in two series were taken within a few seconds. */
+/** Samples with the same index in two series were taken within seconds of each other. */
 export interface Series extends SeriesName {
   readonly cold?: Sample
   readonly rounds: Sample[]

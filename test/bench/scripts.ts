@@ -1,8 +1,8 @@
 /**
- * Scripts bench [Adapter]: npm run bench -- --only scripts: compares Lua scripts with redis-server, each row against its target.
+ * Compares Lua script performance with redis-server, with a target per script (`npm run bench -- --only scripts`).
  *
- * The time of a call is the server's own figure (INFO commandstats), so the client and the network do not count. The requests of
- * BullMQ are recorded from the real library.
+ * Call times come from the server's INFO commandstats, so they exclude the client and the network. The BullMQ requests
+ * are recorded from the real library.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -19,16 +19,16 @@ import { median } from './measures.ts'
 import type { Report } from './report.ts'
 import { type Side, sideOfOne, startNode, startSpreadMesh } from './sides.ts'
 
-/** The text of a script, then the number of keys, the keys and the arguments. */
+/** The script source, followed by the key count, the keys and the arguments. */
 type ScriptCall = readonly [source: string, ...rest: Argument[]]
 
 interface ScriptRow {
   readonly name: string
   readonly call: ScriptCall
-  /** Runs once for each call, ahead of it, and is not measured. */
+  /** An unmeasured command that runs before each call. */
   readonly before?: readonly Argument[]
   readonly calls: number
-  /** The highest ratio to redis-server. */
+  /** Maximum ratio to redis-server. */
   readonly target: number
 }
 
@@ -59,7 +59,7 @@ function rowsOf(add: ScriptCall, take: ScriptCall): ScriptRow[] {
       target: 1.1,
     },
     { name: 'BullMQ addStandardJob', call: add, calls: 3000, target: 0.9 },
-    // Takes the jobs that the row before has added.
+    // Consumes the jobs added by the previous case.
     { name: 'BullMQ moveToActive', call: take, calls: 3000, target: 1 },
     { name: 'fib(27)', call: [FIB, '0'], calls: 2, target: 0.3 },
     { name: '20,000 strings, table.concat', call: [CONCAT, '0'], calls: 4, target: 0.5 },
@@ -76,7 +76,7 @@ export async function measureScripts(report: Report, rounds: number): Promise<vo
       side: sideOfOne(server),
       run: (calls: number) => timeCalls(server, row, calls),
     }))
-    // Many short rounds: the speed of a shared machine changes within seconds.
+    // Use many short rounds, because a shared machine's speed varies from second to second.
     const [ours, theirs] = await pairedContest(contestants, row.calls, rounds * 15)
     report.add({
       what: row.name,
@@ -94,7 +94,7 @@ export async function measureScripts(report: Report, rounds: number): Promise<vo
   await measureNetwork(report, rounds)
 }
 
-/** As in most containers, no second core is free for the thread of long scripts. */
+/** Pins the servers to one core. As in most containers, the long-script thread gets no core of its own. */
 async function measureOneCore(report: Report): Promise<void> {
   const servers = [await startNode(), await startRealRedis()]
   for (const { pid } of servers)
@@ -140,7 +140,7 @@ async function timeCalls(
   return { us }
 }
 
-/** The mean time of a command since the statistics were reset. No call may have failed. */
+/** Mean duration of a command since the stats were reset. Asserts that no call failed. */
 async function microsecondsOf(client: RespSocket, command: string): Promise<number> {
   const lines = String((await client.call('INFO', 'commandstats')).value).split('\r\n')
   const line = lines.find((one) => one.startsWith(`cmdstat_${command}:`)) ?? ''
@@ -149,7 +149,7 @@ async function microsecondsOf(client: RespSocket, command: string): Promise<numb
   return Number(found[2]) / Number(found[1])
 }
 
-/** The calls with which BullMQ adds a job and takes it. ioredis sends the text of a script at its first use. */
+/** Records the script calls BullMQ uses to add and fetch a job. ioredis sends a script's source on first use. */
 async function recordBullmq({ port }: ChildServer): Promise<[add: ScriptCall, take: ScriptCall]> {
   const connection = new Redis({ port, maxRetriesPerRequest: null })
   const sent: Command[] = []
@@ -178,7 +178,7 @@ async function recordBullmq({ port }: ChildServer): Promise<[add: ScriptCall, ta
   return [add, take]
 }
 
-/** Medians over fresh processes, as the client sees them. */
+/** Reports median client-side latency across newly started processes. */
 async function measureFirstScripts(report: Report, bullmq: string): Promise<void> {
   const rows = [
     { what: 'first EVAL of a process', limitMs: 40, found: [] as number[] },

@@ -1,10 +1,11 @@
 /**
- * SDK bench [Adapter]: npm run bench -- --only sdk: the latency of direct against proxied requests at QUORUM, and the throughput
- * of the SDK against ioredis.
+ * SDK benchmarks (`npm run bench -- --only sdk`): latency of direct versus proxied requests at QUORUM, and throughput
+ * of the SDK versus ioredis.
  *
- * "Proxied" is the same SDK with `direct: false` and one seed, and the same keys. What that costs depends on the seed: if it is
- * a replica of the key, its own copy completes the quorum, and a write needs no more hops than a direct one. So there are
- * three setups. Rounds are short and alternate, and the pair of rounds with the median ratio counts.
+ * "Proxied" uses the same SDK and keys with `direct: false` and a single seed. The overhead depends on the seed: if it
+ * is a replica of the key, its own copy completes the quorum, and a write takes no more hops than a direct one. Hence
+ * the three setups. Short rounds alternate between the clients, and the pair of rounds with the median ratio is
+ * reported.
  */
 import { Cluster, Redis } from 'ioredis'
 import { createClient } from '../../src/client/index.ts'

@@ -1,9 +1,9 @@
 /**
- * Sides [Adapter]: starts the systems that the bench compares: one node, a mesh of three nodes, redis-server with two replicas, and
- * three nodes in one process.
+ * Starts the systems ("sides") that the benchmarks compare: a standalone node, a three-node mesh, redis-server with two
+ * replicas, and three nodes in one process.
  *
- * A side gives its client ports, the CPU time of all its processes, and a way to wait until replication has finished, so that the
- * work of one run is not counted in the next run.
+ * A side exposes its client ports, the CPU time of its processes, and a way to wait for replication to catch up, so
+ * that one run's work is not charged to the next.
  */
 import { spawn } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
@@ -27,14 +27,14 @@ export interface Side {
   readonly cpuSecondsByProcess: readonly number[]
   /** The RSS of the largest process. */
   readonly residentBytes: number
-  /** What all processes have written to sockets and files. */
+  /** Total bytes written to sockets and files by all processes. */
   readonly writtenBytes: number
-  /** Resolves when all confirmed writes have reached all replicas. */
+  /** Resolves when all acknowledged writes have reached all replicas. */
   quiet(): Promise<void>
   kill(): Promise<void>
 }
 
-/** The compiled program of this checkout. */
+/** Path of this checkout's compiled entry point. */
 export const OUR_PROGRAM = nodeCommand(true)[0]!
 
 export const SECRET = ['--mesh-secret', 'the secret of this benchmark']
@@ -49,14 +49,14 @@ const PROBES = 64
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
-/** The compiled program of another checkout. */
+/** Returns the path of another checkout's compiled entry point. */
 export function programIn(folder: string): string {
   const program = path.resolve(folder, 'dist/src/main.js')
   if (!existsSync(program)) throw new Error(`${program} is missing: run "npm run build" in ${folder} first`)
   return program
 }
 
-/** One node alone, compiled. */
+/** Starts a standalone node from the compiled build. */
 export function startNode(
   program = OUR_PROGRAM,
   flags: readonly string[] = [],
@@ -70,12 +70,12 @@ export function startNode(
   )
 }
 
-/** A server that has nothing left to do once it has replied. */
+/** Wraps a standalone server, which has no replication to wait for. */
 export function sideOfOne(server: ChildServer): Side {
   return sideOf('node', [server], [server.port], async () => {})
 }
 
-/** With `placement spread`; by default three processes. */
+/** Starts a mesh with `placement spread` (three processes by default). */
 export function startSpreadMesh(
   flags: readonly string[] = [],
   firstFlags: readonly string[] = [],
@@ -149,7 +149,7 @@ export async function withFreshMesh<T>(
     })
     return await run(Array.from({ length: COPIES }, (_, i) => port + i))
   } finally {
-    // The nodes exit by themselves when their supervisor is gone.
+    // The nodes exit on their own once their supervisor is gone.
     kill()
     await ended
     process.off('exit', kill)
@@ -183,7 +183,10 @@ export async function startRedis(
   })
 }
 
-/** Three spread nodes in one process, connected by src/transport/in-process.ts and bundled like the real program. */
+/**
+ * Starts three sharded nodes in one process, connected by src/transport/in-process.ts and bundled like the production
+ * build.
+ */
 export async function startSpreadInProcess(): Promise<Side> {
   const script = buildInProcess()
   const others = [await freePort(), await freePort()]
@@ -252,7 +255,7 @@ function sideOf(
   }
 }
 
-/** Linux counts nanoseconds for each thread, and only hundredths of a second for the process: too coarse for short rounds. */
+/** Sums the per-thread nanosecond counters. Linux reports per-process time in 10 ms units, too coarse for short rounds. */
 function cpuSecondsOf(pid: number): number {
   const threads = readdirSync(`/proc/${pid}/task`)
   const nanoseconds = threads.map((thread) =>
@@ -261,7 +264,7 @@ function cpuSecondsOf(pid: number): number {
   return nanoseconds.reduce((sum, one) => sum + one, 0) / 1e9
 }
 
-/** Replication keeps the order of writes: when writes at ALL are confirmed, all owners have the earlier writes too. */
+/** Replication preserves write order, so once writes at ALL are acknowledged, every owner also has all earlier writes. */
 async function quietMesh(ports: readonly number[], probes = PROBES): Promise<void> {
   for (const port of ports) {
     const client = await RespSocket.connect(port)

@@ -1,11 +1,11 @@
 /**
- * Streams [Adapter]: the rows of `npm run bench -- --only streams`: XADD and XREAD at pipeline 16, and the memory of an entry.
+ * Stream benchmarks (`npm run bench -- --only streams`): XADD and XREAD at pipeline 16, and memory per entry.
  */
 import { redisBenchmark } from './load.ts'
 import type { Starter } from './measures.ts'
 import type { Run, Workload } from './workloads.ts'
 
-/** What BullMQ writes for each event of a job. */
+/** The fields BullMQ writes for each job event. */
 const EVENT = ['event', 'completed', 'jobId', '1234567', 'prev', 'active']
 
 export function runOf(name: string, command: string, share: number, prepare: Workload['prepare'] = []): Run {
@@ -19,7 +19,7 @@ export function runOf(name: string, command: string, share: number, prepare: Wor
 export const STREAM_RUNS: readonly Run[] = [
   runOf('xadd', 'XADD mystream * field xxx', 0.8),
   runOf('xadd maxlen ~', 'XADD mystream MAXLEN ~ 10000 * event xxx jobId 123 prev xxx', 0.6),
-  // Each entry has another millisecond: such ids take longest to print.
+  // Give each entry a different millisecond, since such IDs are the slowest to format.
   runOf(
     'xread of 100',
     'XREAD COUNT 100 STREAMS mystream 0',
@@ -34,7 +34,10 @@ export const STREAM_ENTRIES: Readonly<Record<string, readonly string[]>> = {
   '100 B': ['field', 'x'.repeat(100)],
 }
 
-/** The growth of a fresh server for each entry of one long stream. A capped stream runs first, so that warm-up is not counted. */
+/**
+ * Measures a new server's memory growth per entry of one long stream. Writes to a capped stream first to exclude
+ * warm-up.
+ */
 export async function bytesPerEntry(
   start: Starter,
   fields: readonly string[],

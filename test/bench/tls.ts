@@ -1,5 +1,5 @@
 /**
- * TLS [Adapter]: npm run bench -- --only tls: one node and redis-server, both with TLS and the same certificate, in turn.
+ * Compares one node with redis-server over TLS, using the same certificate (`npm run bench -- --only tls`).
  */
 import { Authority, CertificateFiles } from '../support/certificates.ts'
 import { freePorts } from '../support/child-server.ts'

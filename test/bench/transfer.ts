@@ -1,6 +1,10 @@
 /*
- * node --import tsx test/bench/transfer.ts [KEYS]: after `npm run build`, moves a million mixed keys from each real server into a
- * default mesh of three and back, and then a working BullMQ queue. It prints what the commands print, and checks the digests.
+ * Import/export benchmark. Run `npm run build` first.
+ *
+ *   node --import tsx test/bench/transfer.ts [KEYS]
+ *
+ * Migrates a million keys of mixed types from each reference server into a default three-node mesh and back, then
+ * migrates a live BullMQ queue. Prints the commands' output and verifies the digests.
  */
 import { MALLOC_ENVIRONMENT } from '../../src/tuning/malloc.ts'
 import { MeshProcesses } from '../support/mesh-processes.ts'

@@ -1,9 +1,11 @@
 /**
- * Warm-up [Adapter]: npm run bench -- --peers --only warm-up [--idle SECONDS]: the second second of a load against the sixtieth.
+ * Measures warm-up by comparing second 2 of a load with second 60.
  *
- * The speed of a shared machine changes within a minute, so the two seconds are not taken from one mesh. One mesh runs the load
- * for 59 seconds. Then, in each round, a fresh mesh runs it for two seconds, and the warm mesh for one more right after that.
- * With --idle all these meshes rest first.
+ *   npm run bench -- --peers --only warm-up [--idle SECONDS]
+ *
+ * A shared machine's speed drifts within a minute, so the two samples come from different meshes. One mesh runs the
+ * load for 59 seconds. Then, in each round, a new mesh runs it for two seconds, immediately followed by one more second
+ * on the warm mesh. With --idle, all meshes sit idle first.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { openPattern } from './pattern-load.ts'
@@ -11,7 +13,7 @@ import { PATTERNS } from './patterns.ts'
 import { type Sample, sampleOf } from './sample.ts'
 import type { Side } from './sides.ts'
 
-/** This pattern needs no keys, whose loading would warm a mesh up. Its clients are at all three nodes. */
+/** This pattern needs no preloaded keys (loading them would warm up the mesh). Its clients connect to all three nodes. */
 const PATTERN = PATTERNS.find(({ name }) => name === 'sessions')!
 const WARM_SECONDS = 59
 const QUICK_WARM_SECONDS = 5

@@ -1,19 +1,20 @@
 /**
- * Workloads [Table]: the workloads for redis-benchmark, one in each row.
+ * Workload definitions for redis-benchmark.
  *
- * `test` names a built-in test of redis-benchmark (-t). A row without `test` sends its `command`, in which redis-benchmark
- * replaces `__rand_int__` by a random number. `readsKeys` and `prepare` declare the data that must exist before the run.
+ * `test` names a built-in redis-benchmark test (-t). A workload without `test` sends its `command`, in which
+ * redis-benchmark replaces `__rand_int__` with a random number. `readsKeys` and `prepare` declare the data that must
+ * exist before the run.
  */
 export interface Workload {
   readonly name: string
-  /** A name of redis-benchmark's -t list, or a command. */
+  /** A test name for redis-benchmark -t. Set either this or `command`. */
   readonly test?: string
   readonly command?: readonly string[]
   /** Reads the keys that redis-benchmark's SET writes. */
   readonly readsKeys?: true
   readonly prepare?: readonly (readonly string[])[]
   readonly valueSizes: readonly number[]
-  /** How many requests, compared to SET. */
+  /** Request count relative to SET. */
   readonly share: number
 }
 
@@ -45,7 +46,7 @@ export const WORKLOADS: readonly Workload[] = [
 
 const PIPELINES = [1, 16, 64]
 
-/** Every run; `isQuick` keeps the small values at every pipeline for SET and GET, and pipeline 16. */
+/** Lists all runs. `isQuick` keeps only pipeline 16, plus small-value SET and GET at every pipeline depth. */
 export function runsOf(isQuick: boolean, only: readonly string[]): Run[] {
   const runs: Run[] = []
   for (const workload of WORKLOADS) {

@@ -17,7 +17,7 @@ after(() => mesh.kill())
 const blocked = (count: number) =>
   eventually(`${count} blocked`, async () => (await total(mesh.members, 'blocked_clients:')) === count)
 
-test('one living seed is enough to find all nodes', async (t) => {
+test('discovers all nodes from one live seed', async (t) => {
   const dead = `127.0.0.1:${await freePort()}`
   const cache = await clientOf(t, seed, { seeds: [dead, `redis://127.0.0.1:${seed.port}`] })
   assert.deepEqual(
@@ -34,7 +34,7 @@ test('one living seed is enough to find all nodes', async (t) => {
   await assert.rejects(createClient({ seeds: [dead] }), { message: `UNREACHABLE ${dead}: ECONNREFUSED` })
 })
 
-test('JSON values come back as they were, and plain text of other clients as a string', async (t) => {
+test('JSON values round-trip, and plain text written by other clients is returned as a string', async (t) => {
   const cache = await clientOf(t, seed)
   for (const value of [{ a: [1, null] }, '123', '', 'gr\u00fc\u00df \u{1f600}', 0, false]) {
     assert.equal(await cache.set('json', value), true)
@@ -62,7 +62,7 @@ test('MessagePack keeps dates and bytes, and long raw values stay unchanged', as
   assert.ok(long.equals(read!), 'the same bytes')
 })
 
-test('a codec of your own may reuse its buffer, and what it throws or promises is refused', async (t) => {
+test('a custom codec may reuse its buffer, and the call fails if the codec throws or returns a promise', async (t) => {
   const reused = Buffer.alloc(1)
   const encode = (value: unknown) => reused.fill(value as number)
   const codec = { name: 'one byte', encode, decode: (bytes: Uint8Array) => Buffer.from(bytes).readUInt8() }
@@ -77,7 +77,7 @@ test('a codec of your own may reuse its buffer, and what it throws or promises i
   await assert.rejects(cache.get('own:a', { codec: { name: 'half', encode } as never }), { code: 'INVALID' })
 })
 
-test('a value that would come back changed is refused', async (t) => {
+test('rejects a value that would not round-trip', async (t) => {
   const cache = await clientOf(t, seed, { codec: 'msgpack' })
   const refused = { code: 'CODEC', outcome: 'not-done' }
   const likeLease = Buffer.from(`${'9'.repeat(80)}\xc1hypercache-wrap`, 'latin1')
@@ -102,7 +102,7 @@ test('writes take an expiry and a condition', async (t) => {
   for (const key of ['once', 'brief']) assert.ok((await cache.call<number>(['PTTL', key])) > 0, key)
 })
 
-test('no node forwards a request, whatever decides the slot and wherever the key stands', async (t) => {
+test('routes requests without forwarding, for every slot rule and key position', async (t) => {
   const prefixes = ['plain', '\u00fc', 'x'.repeat(2000), 'cart', 'bull', 'a{tag}']
   const keys = prefixes.flatMap((prefix) => keysOf(prefix, 8)).map((key) => `${key}:end`)
   const forwardsWith = async (options: Partial<ClientOptions>): Promise<number> => {
@@ -126,7 +126,7 @@ test('no node forwards a request, whatever decides the slot and wherever the key
   assert.ok((await forwardsWith({ direct: false })) > keys.length, 'forwards are counted')
 })
 
-test('calls that are not awaited run in their order, and close waits for them', async (t) => {
+test('unawaited calls run in order, and close waits for them', async (t) => {
   const cache = await clientOf(t, seed)
   const counts = Array.from({ length: 5000 }, () => cache.incr('ordered'))
   await cache.close()
@@ -137,7 +137,7 @@ test('calls that are not awaited run in their order, and close waits for them', 
   await assert.rejects(cache.get('ordered'), { code: 'CLOSED', outcome: 'not-done' })
 })
 
-test('a call over several keys keeps its place in the order, also through several seeds', async (t) => {
+test('a multi-key call stays ordered with other calls, even through multiple seeds', async (t) => {
   const seeds = mesh.members.map(({ port }) => `127.0.0.1:${port}`)
   const cache = await clientOf(t, seed, { seeds, direct: false })
   const keys = keysOf('in-order', 100)
@@ -165,7 +165,7 @@ test('any command can be called, except those that change the connection', async
     await assert.rejects(cache.call(words), { code: 'INVALID' })
 })
 
-test('a transaction returns all results, or the reason why nothing has run', async (t) => {
+test('a transaction returns all results, or the reason nothing ran', async (t) => {
   const cache = await clientOf(t, seed)
   const [first, second] = await cache.multi([
     ['INCR', '{t}a'],
@@ -187,7 +187,7 @@ test('a transaction returns all results, or the reason why nothing has run', asy
   assert.equal(await cache.get('{t}a'), 1)
 })
 
-test('a script that writes and then replies TRYAGAIN is open, and is not repeated', async (t) => {
+test('a script that writes and then replies TRYAGAIN has an unknown outcome and is not retried', async (t) => {
   const cache = await clientOf(t, seed)
   const script = "redis.call('INCR', KEYS[1]) return redis.error_reply('TRYAGAIN later')"
   await assert.rejects(cache.call(['EVAL', script, 1, 'scripted']), { code: 'TRYAGAIN', outcome: 'open' })
@@ -199,7 +199,7 @@ test('a script that writes and then replies TRYAGAIN is open, and is not repeate
   await assert.rejects(cache.call(['EVAL', '(', 1, 'k']), { code: 'ERR', outcome: 'not-done' })
 })
 
-test('a call can choose its consistency without changing that of other calls', async (t) => {
+test('a per-call consistency level does not affect other calls', async (t) => {
   const cache = await clientOf(t, seed, { consistency: { write: 'one' } })
   const levels = ['all', undefined, 'quorum'] as const
   assert.deepEqual(
@@ -210,7 +210,7 @@ test('a call can choose its consistency without changing that of other calls', a
   )
 })
 
-test('a blocking command holds up no other call, and ends with its time or with the client', async (t) => {
+test('a blocking command does not delay other calls, and ends on timeout or when the client closes', async (t) => {
   const cache = await clientOf(t, seed, { maxBlocking: 1 })
   const popped = cache.call(['BLPOP', 'jobs', 0])
   await blocked(1)
@@ -224,7 +224,7 @@ test('a blocking command holds up no other call, and ends with its time or with 
   await Promise.all([cache.close(), ended])
 })
 
-test('a request beyond a limit is refused, and there is room again afterwards', async (t) => {
+test('rejects a request over a limit, and accepts requests again afterward', async (t) => {
   for (const limit of [{ maxPending: 1 }, { maxPendingBytes: 10 }]) {
     const cache = await clientOf(t, seed, limit)
     const first = cache.set('limited', 1)
@@ -234,7 +234,7 @@ test('a request beyond a limit is refused, and there is room again afterwards', 
   }
 })
 
-test('a value that a node would not take is refused without harm to other calls', async (t) => {
+test('rejects a value that a node would not accept, without affecting other calls', async (t) => {
   const admin = await clientOf(t, seed, { direct: false })
   for (const limit of ['client-query-buffer-limit', 'proto-max-bulk-len']) {
     const config = await admin.call<object>(['CONFIG', 'GET', limit])
@@ -247,7 +247,7 @@ test('a value that a node would not take is refused without harm to other calls'
   }
 })
 
-test('a write of which only a part has run names the outcome of each key', async (t) => {
+test('a partially applied write reports the outcome for each key', async (t) => {
   const [narrow, cache] = [await clientOf(t, seed, { maxPending: 2 }), await clientOf(t, seed)]
   const keys = keysOf('part', 60)
   const error = await narrow.mset(Object.fromEntries(keys.map((key) => [key, 1]))).catch((thrown) => thrown)
@@ -258,7 +258,7 @@ test('a write of which only a part has run names the outcome of each key', async
   )
 })
 
-test('wrong options are refused with a sentence', async () => {
+test('rejects invalid options with a descriptive message', async () => {
   const seeds = [
     [],
     'host',
@@ -296,7 +296,7 @@ test('arguments in the style of other libraries are refused, not ignored', async
   assert.equal(await cache.get('style'), null)
 })
 
-test('a URL gives the password and the database', async (t) => {
+test('reads the password and database from a URL', async (t) => {
   const admin = await seed.connect()
   t.after(() => admin.call('CONFIG', 'SET', 'requirepass', '').then(() => admin.destroy()))
   await admin.call('CONFIG', 'SET', 'requirepass', 'p@ss')

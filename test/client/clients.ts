@@ -1,11 +1,11 @@
 /*
- * Clients: what the tests of the SDK share: clients that close with their test, and figures of the nodes.
+ * Shared helpers for the SDK tests: clients that close when their test ends, and node stats.
  */
 import type { TestContext } from 'node:test'
 import { type CacheClient, type ClientOptions, createClient } from '../../src/client/index.ts'
 import type { MeshMember } from '../support/mesh-processes.ts'
 
-/** The times are long enough for a busy machine. */
+/** The timeouts are generous enough for a busy machine. */
 export async function clientOf(
   context: TestContext,
   { port }: { port: number },
@@ -21,7 +21,7 @@ export async function clientOf(
   return client
 }
 
-/** The sum of a number in INFO over the nodes. `label` is the text before it. */
+/** Sums an INFO value across nodes. `label` is the text that precedes the number. */
 export async function total(members: readonly MeshMember[], label: string): Promise<number> {
   let sum = 0
   for (const member of members) {
@@ -37,7 +37,7 @@ export function keysOf(prefix: string, count: number): string[] {
   return Array.from({ length: count }, (_, i) => `${prefix}:${i}`)
 }
 
-/** Like a serverless function between two requests. */
+/** Blocks the event loop, like a serverless function frozen between invocations. */
 export function standStill(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 }

@@ -1,4 +1,7 @@
-/* The near cache of the SDK in a real mesh. test/simulation/tracking.ts runs its decisions under all troubles. */
+/*
+ * Tests the SDK's near cache against a real mesh. test/simulation/tracking.ts exercises its logic under fault
+ * injection.
+ */
 import assert from 'node:assert/strict'
 import test, { after } from 'node:test'
 import { UNREAD_BYTES_MAX } from '../../src/session/tracking.ts'
@@ -47,7 +50,7 @@ test('a change while the connection is down is seen', async (t) => {
   await eventually('the change is seen', async () => (await near.get('gap').catch(() => 0)) === 2)
 })
 
-test('a client that never reads its invalidations is disconnected, and the writer goes on', async (t) => {
+test('a client that never reads its invalidations is disconnected, and the writer is unaffected', async (t) => {
   const [deaf, writer] = await Promise.all([mesh.at(0).connect(), mesh.at(0).connect()])
   t.after(() => [deaf, writer].map((socket) => socket.destroy()))
   await deaf.call('HELLO', '3')
@@ -57,7 +60,7 @@ test('a client that never reads its invalidations is disconnected, and the write
   const key = 'k'.repeat(60_000)
   let sentBytes = 0
   while ((await writer.call('CLIENT', 'LIST', 'ID', id)).value !== '') {
-    // The buffers of the kernel take some megabytes beside the limit.
+    // Kernel socket buffers hold a few megabytes on top of the limit.
     assert.ok(sentBytes < 2 * UNREAD_BYTES_MAX, `the client is still there after ${sentBytes} bytes`)
     for (let i = 0; i < 20; i++, sentBytes += key.length)
       assert.equal((await writer.call('SET', key, '1')).value, 'OK')

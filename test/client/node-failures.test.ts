@@ -1,5 +1,6 @@
 /*
- * The SDK while nodes are killed, frozen, drained or out of reach. SDK_KILLS sets the number of kills for a longer run.
+ * Tests the SDK while nodes are killed, frozen, drained or unreachable. Set SDK_KILLS to the number of kills for a
+ * longer run.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -11,11 +12,14 @@ import { clientOf, keysOf, total } from './clients.ts'
 import { Relay } from './relay.ts'
 
 const KILLS = Number(process.env.SDK_KILLS ?? 2)
-/** Nodes that join or leave give way to clients, so a full load would make them slow. */
+/** Joining and leaving nodes prioritize client traffic, so an unthrottled load would slow them down. */
 const PACE_MS = 30
 const DEADLINE_MS = 60_000
 
-/** A caller for each counter. It takes a new counter after each failure, so every single outcome can be checked. */
+/**
+ * Starts one caller per counter. A caller switches to a new counter after each failure, so every outcome can be
+ * verified.
+ */
 function startCounting(cache: CacheClient, options?: RequestOptions, prefix = 'counter') {
   const tally: Record<Outcome, number> = { done: 0, 'not-done': 0, open: 0 }
   const counters: { key: string; done: number; last: Outcome }[] = []
@@ -71,7 +75,7 @@ function startCounting(cache: CacheClient, options?: RequestOptions, prefix = 'c
   }
 }
 
-test('while nodes are killed, a done write counts once, a write that is not done never, an open one at most once', (t) =>
+test('while nodes are killed, acknowledged writes apply once, failed writes never, and unknown outcomes at most once', (t) =>
   withMesh(3, [], async (mesh) => {
     const cache = await clientOf(t, mesh.at(0))
     const counting = startCounting(cache)
@@ -96,7 +100,7 @@ test('while nodes are killed, a done write counts once, a write that is not done
     assert.ok(counting.tally.open > 0, 'the kills have hit writes')
   }))
 
-test('the only seed is drained without one error, and the client finds a node that joins later', (t) =>
+test('draining the only seed causes no errors, and the client discovers a node that joins later', (t) =>
   withMesh(3, SPREAD_FLAGS, async (mesh) => {
     const cache = await clientOf(t, mesh.at(0), { refreshMs: 200 })
     const queues = keysOf('queue', 30)
@@ -127,7 +131,7 @@ test('the only seed is drained without one error, and the client finds a node th
     assert.equal(cache.nodes().length, 3)
   }))
 
-test('reads get past a frozen node, also in a mesh that redirects', (t) =>
+test('reads route around a frozen node, even in a mesh that redirects', (t) =>
   withMesh(3, ['--redirect', 'moved'], async (mesh) => {
     const [primary] = await mesh.primaryAndReplicas()
     const cache = await clientOf(t, primary, { connectTimeoutMs: 3000 })
@@ -137,7 +141,7 @@ test('reads get past a frozen node, also in a mesh that redirects', (t) =>
     assert.deepEqual(await Promise.all(keys.map((key) => cache.get(key))), keys)
   }))
 
-test('if announced addresses lead nowhere or to another mesh, all requests go through the seed', (t) =>
+test('all requests go through the seed if announced addresses are unreachable or belong to another mesh', (t) =>
   withMesh(1, [], async (stranger) => {
     const announced = [1, stranger.at(0).port].map((port) => ['--cluster-announce-port', String(port)])
     const mesh = await MeshProcesses.start(2, SPREAD_FLAGS, announced)
@@ -154,7 +158,7 @@ test('if announced addresses lead nowhere or to another mesh, all requests go th
     assert.equal(await total(stranger.members, 'cmdstat_incrby:calls='), 0)
   }))
 
-test('a seed whose address has passed to another mesh gets no requests while a member answers', (t) =>
+test('a seed address reused by another mesh gets no requests while a member is reachable', (t) =>
   withMesh(1, [], async (stranger) => {
     const mesh = await MeshProcesses.start(2, SPREAD_FLAGS, [[], ['--cluster-announce-port', '1']])
     t.after(() => mesh.kill())

@@ -1,5 +1,6 @@
 /*
- * Outcomes and retries of the SDK, fault by fault: a relay in front of one node breaks connections and replaces replies.
+ * Tests the SDK's outcomes and retries for each kind of fault. A proxy in front of one node drops connections and
+ * replaces replies.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -38,7 +39,7 @@ async function stage(t: TestContext, faults: Relay['faults'], options: Partial<C
   return { cache, relay }
 }
 
-test('each temporary error of the mesh is understood, for commands and for scripts', () => {
+test('recognizes every transient mesh error, for commands and scripts', () => {
   const errors = Object.values(refusals)
     .flatMap((refusal) => (typeof refusal === 'function' ? [] : textOf(refusal)))
     .filter((text) => /^(?!ERR|NOTPRIMARY)[A-Z]+ /.test(text))
@@ -53,13 +54,13 @@ test('each temporary error of the mesh is understood, for commands and for scrip
   }
 })
 
-test('a refused write is repeated until it is done, and runs once', async (t) => {
+test('a refused write is retried until it succeeds, and runs once', async (t) => {
   const { cache, relay } = await stage(t, [`-${refusals.OVERLOADED}`, `-${refusals.DOWN}`, '-MOVED 1 a:1'])
   assert.equal(await cache.incr('faulty'), 1)
   assert.equal(relay.count('INCRBY'), 4)
 })
 
-test('a write that may have run is open, and is not repeated', async (t) => {
+test('a write that may have run has an unknown outcome and is not retried', async (t) => {
   for (const fault of [
     'cut',
     `-${textOf(refusals.UNCONFIRMED)}`,
@@ -72,20 +73,20 @@ test('a write that may have run is open, and is not repeated', async (t) => {
   }
 })
 
-test('an idempotent write is repeated, and stays open if the repetition is refused', async (t) => {
+test('an idempotent write is retried, and its outcome stays unknown if the retry is refused', async (t) => {
   const { cache, relay } = await stage(t, ['cut'])
   assert.equal(await cache.set('faulty', 1, { idempotent: true }), true)
   relay.faults = ['cut', '-OOM no room']
   await assert.rejects(cache.set('faulty', 2, { idempotent: true }), { code: 'OOM', outcome: 'open' })
 })
 
-test('a read is repeated when its connection breaks or falls silent', async (t) => {
+test('a read is retried when its connection drops or stops responding', async (t) => {
   const { cache, relay } = await stage(t, ['cut', 'mute'])
   assert.equal(await cache.get('faulty'), null)
   assert.deepEqual(relay.faults, [])
 })
 
-test('when its time is over, a write that was sent is open, and one that was not is not done', async (t) => {
+test('on timeout, a sent write has an unknown outcome and an unsent write is reported as not applied', async (t) => {
   let isLost = false
   const { cache, relay } = await stage(t, ['mute'], { onError: () => (isLost = true) })
   await assert.rejects(cache.incr('faulty', 1, { timeoutMs: 50 }), { code: 'TIMEOUT', outcome: 'open' })
@@ -107,7 +108,7 @@ test('a write that timed out behind a full socket never runs, and late replies r
   assert.equal(await cache.incr('behind'), 1)
 })
 
-test('a call is sent before it times out, also if the client stands still just before a tick', async (t) => {
+test('a call is sent before it times out, even if the client stalls just before a tick', async (t) => {
   const cache = await clientOf(t, node, { direct: false })
   node.signal('SIGSTOP')
   const ticking = cache.get('k')
@@ -124,7 +125,7 @@ test('a call is sent before it times out, also if the client stands still just b
   await ticking
 })
 
-test('the calls of one moment leave in one write', async (t) => {
+test('calls made in the same tick are coalesced into one socket write', async (t) => {
   const { cache, relay } = await stage(t, [])
   const write = t.mock.method(Socket.prototype, 'write')
   await Promise.all(keysOf('piped', 100).map((key) => cache.get(key)))
@@ -132,7 +133,7 @@ test('the calls of one moment leave in one write', async (t) => {
   assert.equal(own.filter((call) => String(call.arguments[0]).includes('piped')).length, 1)
 })
 
-test('the trace context is sent when it changes, and does not pass on to the next caller', async (t) => {
+test('the trace context is sent when it changes, and does not leak to the next caller', async (t) => {
   const parent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`
   const contexts = [undefined, parent, parent]
   const { cache, relay } = await stage(t, [], { traceparent: () => contexts.shift() })
@@ -146,13 +147,13 @@ test('the trace context is sent when it changes, and does not pass on to the nex
   ])
 })
 
-test('a client that stands still while it connects does not blame the node', async (t) => {
+test('a client that stalls while connecting does not mark the node as failed', async (t) => {
   const client = clientOf(t, node, { connectTimeoutMs: 600, timeoutMs: 1 })
   standStill(700)
   await client
 })
 
-test('a reply that has arrived while the client stood still counts', async (t) => {
+test('accepts a reply that arrived while the client was stalled', async (t) => {
   const cache = await clientOf(t, node, { direct: false })
   const count = cache.incr('thawed', 1, { timeoutMs: 50 })
   await new Promise(setImmediate)

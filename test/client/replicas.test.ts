@@ -1,6 +1,6 @@
 /*
- * Reads at replicas, by the SDK and by cluster clients, in a mesh of three processes with the default placement. A node counts
- * the requests of its own clients, whichever node runs them.
+ * Tests replica reads by the SDK and by cluster clients, in a three-process mesh with the default placement. Each node
+ * counts requests from its own clients, regardless of which node executes them.
  */
 import assert from 'node:assert/strict'
 import test, { after, type TestContext } from 'node:test'
@@ -15,7 +15,7 @@ const mesh = await MeshProcesses.start(3)
 const seed = { host: '127.0.0.1', port: mesh.at(0).port }
 after(() => mesh.kill())
 
-/** How many nodes get this command while `send` runs thirty times. */
+/** Runs `send` 30 times and returns the number of nodes that received `command`. */
 async function nodesReached(command: string, send: () => Promise<unknown>): Promise<number> {
   const counts = () => Promise.all(mesh.members.map((one) => total([one], `cmdstat_${command}:calls=`)))
   const before = await counts()
@@ -27,14 +27,14 @@ function untilAllAreReached(command: string, send: () => Promise<unknown>): Prom
   return eventually(`all nodes get ${command}`, async () => (await nodesReached(command, send)) === 3)
 }
 
-/** It is connected to all nodes. */
+/** Returns a client that is connected to all nodes. */
 async function spreadingClient(t: TestContext): Promise<CacheClient> {
   const cache = await clientOf(t, seed, { useReplicas: true })
   await untilAllAreReached('get', () => cache.get('key'))
   return cache
 }
 
-test('ioredis and node-redis in cluster mode can read at every owner, and no read is forwarded', async (t) => {
+test('ioredis and node-redis in cluster mode can read from every owner without forwarding', async (t) => {
   const ioredis = new Cluster([seed], { scaleReads: 'all' })
   const nodeRedis = await createCluster({ rootNodes: [{ socket: seed }], useReplicas: true }).connect()
   t.after(() => ioredis.disconnect())
@@ -46,7 +46,7 @@ test('ioredis and node-redis in cluster mode can read at every owner, and no rea
   assert.equal(await total(mesh.members, 'mesh_requests_forwarded:'), forwarded)
 })
 
-test('with useReplicas plain reads reach every owner, and all others only the primary', async (t) => {
+test('with useReplicas, plain reads go to all owners and other requests only to the primary', async (t) => {
   const cache = await spreadingClient(t)
   await untilAllAreReached('mget', () => cache.mget(['a', 'b']))
   await untilAllAreReached('hget', () => cache.call(['HGET', 'a', 'b']))
@@ -63,7 +63,7 @@ test('with useReplicas plain reads reach every owner, and all others only the pr
   for (const [command, send] of atPrimary) assert.equal(await nodesReached(command, send), 1, command)
 })
 
-test('a write of another key, or one that blocks, keeps no read at the primary', async (t) => {
+test('a blocking write or a write to another key does not pin reads to the primary', async (t) => {
   const cache = await spreadingClient(t)
   const popped = cache.call(['BLPOP', 'list', 0])
   await untilAllAreReached('get', () => Promise.all([cache.set('a', 1), cache.get('b')]))
@@ -71,7 +71,7 @@ test('a write of another key, or one that blocks, keeps no read at the primary',
   await popped
 })
 
-test('a read neither overtakes a write of its key nor is overtaken, wherever the key stands', async (t) => {
+test('reads and writes of the same key stay ordered, for every key position', async (t) => {
   const cache = await spreadingClient(t)
   const reads = [() => cache.get('n'), async () => (await cache.mget(['other', 'n']))[1]]
   const writes: ((value: number) => Promise<unknown>)[] = [
@@ -103,7 +103,7 @@ test('no read fails because a replica is frozen or killed', async (t) => {
   const { address } = cache.nodes().find(({ slots }) => slots === 0)!
   const replica = mesh.members.find(({ port }) => address.endsWith(`:${port}`))!
   await cache.set('kept', 1)
-  // Less than the 2 s after which a silent node counts as down.
+  // Below the 2 s after which an unresponsive node is considered down.
   const readAtAll = () => Promise.all([1, 2, 3].map(() => cache.get('kept', { timeoutMs: 1900 })))
   replica.freeze()
   assert.deepEqual(await readAtAll(), [1, 1, 1])

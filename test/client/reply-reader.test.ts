@@ -1,5 +1,5 @@
 /*
- * The RESP3 reader of the SDK: every type, every way to cut the bytes, and bytes that are no replies.
+ * Tests the SDK's RESP3 parser with every type, every chunk boundary, and malformed input.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -27,7 +27,7 @@ function read(text: string, chunkBytes: number): unknown[] {
   return found
 }
 
-test('replies are the same for every size of chunks', () => {
+test('parses the same replies at every chunk size', () => {
   const text = REPLIES.map(([lines]) => `${lines} `.replaceAll(' ', '\r\n')).join('')
   for (let size = 1; size <= text.length + 1; size++)
     assert.deepEqual(
@@ -36,7 +36,7 @@ test('replies are the same for every size of chunks', () => {
     )
 })
 
-test('bytes that are no replies, endless lines and endless nesting are refused', () => {
+test('rejects malformed input, unbounded lines and unbounded nesting', () => {
   assert.throws(() => read('HTTP/1.1 400 Bad Request\r\n', 9), /client port/)
   assert.throws(() => read('$-7\r\n', 9), /not valid/)
   assert.throws(() => read('+'.repeat(2_000_000), 65536), /too long/)

@@ -1,5 +1,5 @@
 /*
- * The SDK at servers that it should not trust: one that sends malformed replies, and a stranger at the address of a node.
+ * Tests the SDK against untrusted servers: one that sends malformed replies, and an impostor at a node's address.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -25,7 +25,7 @@ function shardsOf(node: object, slots: unknown = [0, 16_383]): unknown {
   return [{ slots, nodes: [{ id: OTHER_ID, endpoint: '127.0.0.1', port: 1, ...node }] }]
 }
 
-/** Replies by the first two words of a request, and OK to all others. */
+/** Looks up the reply by the first two tokens of the request, defaulting to OK. */
 async function fakeServer(t: TestContext) {
   const requests: string[] = []
   const replies: Record<string, unknown> = {
@@ -69,7 +69,7 @@ const MALFORMED: readonly (readonly [request: string, reply: unknown])[] = [
   ['MESH MAXLENGTHS', null],
 ]
 
-test('a malformed description of the mesh does not end the application', async (t) => {
+test('a malformed topology reply does not crash the application', async (t) => {
   const { replies, requests, seeds } = await fakeServer(t)
   const cache = await createClient({ seeds, refreshMs: 5, codec: 'text' })
   t.after(() => cache.close())
@@ -84,7 +84,7 @@ test('a malformed description of the mesh does not end the application', async (
   }
 })
 
-test('a stranger at the address of a node or of a seed never gets the password', async (t) => {
+test('never sends the password to an impostor at a node or seed address', async (t) => {
   const [node, stranger] = [await fakeServer(t), await fakeServer(t)]
   node.replies['CLUSTER SHARDS'] = shardsOf({ port: stranger.port })
   const cache = await createClient({ seeds: node.seeds, password: 'hunter2', refreshMs: 5, codec: 'text' })
@@ -100,7 +100,7 @@ test('a stranger at the address of a node or of a seed never gets the password',
   assert.ok(node.requests.includes('HELLO 3 AUTH default hunter2'))
 })
 
-test('the client logs in as the user of its URL, and sends no administrative command by itself', async (t) => {
+test('authenticates as the user in its URL, and sends no admin commands on its own', async (t) => {
   const [fake, node] = [await fakeServer(t), await startNode({})]
   t.after(() => node.kill())
   await (await createClient({ seeds: [`redis://ada:p%40ss@${fake.seeds[0]}`] })).close()

@@ -1,5 +1,5 @@
 /*
- * `wrap` of the SDK with several clients of a mesh: who computes, who waits, and whose result is stored.
+ * Tests the SDK's `wrap` with multiple clients: which client computes, which ones wait, and which result is stored.
  */
 import assert from 'node:assert/strict'
 import test, { after } from 'node:test'
@@ -16,7 +16,7 @@ const HOUR_MS = 3_600_000
 const LONG = { ttlMs: HOUR_MS, staleMs: HOUR_MS, leaseMs: HOUR_MS }
 const never = (): never => assert.fail('this client must not compute')
 
-/** A computation that ends when the test says so. */
+/** A computation that the test completes manually. */
 function computation() {
   let end: (value: unknown) => void
   const result = new Promise((resolve) => (end = resolve))
@@ -32,7 +32,7 @@ function computation() {
   return self
 }
 
-test('of three thousand callers in three clients one computes, and each client polls like one caller', async (t) => {
+test('only one of 3000 callers across three clients computes, and each client coalesces its polling', async (t) => {
   const relay = await Relay.to(t, seed)
   const clients = await Promise.all([1, 2, 3].map(() => clientOf(t, relay, { direct: false })))
   const work = computation()
@@ -60,7 +60,7 @@ test('null and empty values are cached, and undefined is not', async (t) => {
     assert.equal(await cache.wrap('empty', compute, { codec: 'text' }), '')
 })
 
-test('a stale value is returned at once while one client computes the new one', async (t) => {
+test('returns a stale value immediately while one client revalidates it', async (t) => {
   const clients = [await clientOf(t, seed), await clientOf(t, seed)]
   const cache = await clientOf(t, seed)
   const work = computation()
@@ -91,7 +91,7 @@ test('a value that expires during its revalidation is not returned, and is not c
   await first
 })
 
-test('a failed revalidation is reported, keeps the old value, and is not repeated while its lease lasts', async (t) => {
+test('a failed revalidation is reported, keeps the old value, and is not retried until its lease expires', async (t) => {
   const errors: unknown[] = []
   const cache = await clientOf(t, seed, { onError: (error) => error === 'down' && errors.push(error) })
   const wrap = () => cache.wrap('failing', () => Promise.reject('down'), LONG)
@@ -129,7 +129,7 @@ test('the holder renews its lease, and another client takes over when the holder
   assert.equal(await held, 'first')
 })
 
-test('a holder whose lease has ended does not disturb the next holder', async (t) => {
+test('a holder whose lease has expired does not interfere with the next holder', async (t) => {
   const [late, next] = [await clientOf(t, seed), await clientOf(t, seed)]
   const [slow, fast] = [computation(), computation()]
   const first = late.wrap('late', slow.run, LONG)
@@ -159,7 +159,7 @@ test('after a plain DEL or SET during the computation, its result is neither sto
   }
 })
 
-test('neither computing nor waiting lasts for ever, and the number of callers is limited', async (t) => {
+test('compute time, wait time and the number of callers are bounded', async (t) => {
   const [cache, other] = [await clientOf(t, seed, { timeoutMs: 50, maxPending: 2 }), await clientOf(t, seed)]
   const brief = { ...LONG, waitMs: 50 }
   await assert.rejects(other.wrap('hung', computation().run, brief), /TIMEOUT compute/)
@@ -174,7 +174,7 @@ test('neither computing nor waiting lasts for ever, and the number of callers is
   assert.equal(await other.call(['EXISTS', 'hung']), 0)
 })
 
-test('a client that has stood still beyond its wait takes the value that is there by now', async (t) => {
+test('a client that stalls past its wait deadline returns the value stored in the meantime', async (t) => {
   const relay = await Relay.to(t, seed)
   const [holder, waiter] = [await clientOf(t, seed), await clientOf(t, relay, { direct: false })]
   const work = computation()
@@ -189,7 +189,7 @@ test('a client that has stood still beyond its wait takes the value that is ther
   assert.equal(await waited, 1)
 })
 
-test('a lease outlives the primary of its key', async (t) => {
+test("a lease survives the failure of its key's primary", async (t) => {
   const [cache, other] = [await clientOf(t, seed), await clientOf(t, seed)]
   const work = computation()
   const held = cache.wrap('failover', work.run, LONG)

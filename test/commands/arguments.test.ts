@@ -1,11 +1,11 @@
-// The short way to read a score must round as the long way does.
+// Tests numeric argument parsing. The fast path for scores must round exactly like the slow path.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { readFloat, readPlainFloat } from '../../src/commands/arguments.ts'
 import { readCursor } from '../../src/commands/element-scan.ts'
 
-test('a decimal is read as strtod reads it, wherever its point is', () => {
+test('parses decimals like strtod, for every decimal point position', () => {
   const digits = [
     '9007199254740991',
     '9007199254740993',
@@ -20,12 +20,12 @@ test('a decimal is read as strtod reads it, wherever its point is', () => {
   }
 })
 
-test('a time in microseconds is read without making a string', () => {
+test('parses a microsecond timestamp without allocating a string', () => {
   for (const text of ['1766838504123456', '1766838504.123456'])
     assert.equal(readPlainFloat(Buffer.from(text), 0, text.length), Number(text))
 })
 
-test('a cursor with too many digits is refused without a conversion, which takes seconds for megabytes', (t) => {
+test('rejects an overlong cursor before conversion, which would take seconds for megabytes of digits', (t) => {
   const read = (text: string): number => readCursor(Buffer.from(text), 0, text.length)
   assert.equal(read(`${'0'.repeat(100)}7`), 7)
   assert.equal(read('18446744073709551615'), 2 ** 64)

@@ -36,7 +36,7 @@ test('BITOP can store into one of its sources, and an empty result removes the d
   assert.equal(rows.ref('b'), 0)
 })
 
-test('BITPOS assumes endless zeros after a string, unless an end is given', () => {
+test('BITPOS treats the string as zero-padded unless an end is given', () => {
   const rows = new StringRows()
   rows.run('SET', 'k', '\xff\xff')
   assert.equal(rows.run('BITPOS', 'k', 0), ':16\r\n')

@@ -1,6 +1,6 @@
 /*
- * Replies that made clients refuse the cluster of another server (Infinispan; peers-and-rules 2.6). Each test shows
- * the right behaviour here, beside the defective rule.
+ * Guards against CLUSTER replies that made clients reject another server's cluster (Infinispan; peers-and-rules 2.6).
+ * Each test checks the correct behavior and notes the original bug.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -24,7 +24,7 @@ function covered(ranges: readonly SlotRange[]): number {
   return next
 }
 
-test('CLUSTER SLOTS covers every slot, for any number of nodes and copies and any failed nodes', () => {
+test('CLUSTER SLOTS covers every slot, for any node count, replication factor and set of failed nodes', () => {
   for (const count of [1, 2, 3, 5, 7, 12, 51]) {
     const ids = Array.from({ length: count }, (_, i) => `n${String(i).padStart(2, '0')}`)
     const members = ids.map((id) => ({ id, weight: 1, zone: '', dc: '' }))
@@ -41,7 +41,7 @@ test('CLUSTER SLOTS covers every slot, for any number of nodes and copies and an
       assert.equal(covered(ranges.of(ids)), SLOTS, 'slots without anybody to act keep their owners')
     }
   }
-  // The defect: as many equal segments as fit, and the remaining slots have no owner.
+  // The original bug: slots are divided into equal segments, leaving the remainder without an owner.
   const segmentSlots = Math.floor(SLOTS / 255)
   assert.ok(255 * segmentSlots < SLOTS)
 })
@@ -54,16 +54,16 @@ test('the fourth element of a node in CLUSTER SLOTS is a list, even if it is emp
   assert.equal(listed.length, 2)
   for (const node of listed) {
     const metadata = (node.value as readonly Reply[])[3]
-    // The defect: nil, which clients cannot iterate.
+    // The original bug: nil, which clients cannot iterate.
     assert.deepEqual([metadata!.type, metadata!.value], ['array', []])
   }
   assert.equal(((listed[0]!.value as readonly Reply[])[2] as Reply).value, idOf('a'))
 })
 
-test('a node that listens on every address is shown with a reachable address', () => {
+test('a node bound to the wildcard address advertises a reachable address', () => {
   for (const bound of [['0.0.0.0'], ['::'], ['0.0.0.0', '::']]) {
     const host = reachableHost(bound)
-    // The defect: the address to which the node is bound.
+    // The original bug: advertising the bind address.
     assert.ok(!bound.includes(host) && host !== '', host)
   }
   assert.equal(reachableHost(['0.0.0.0', '10.1.2.3']), '10.1.2.3')

@@ -1,6 +1,6 @@
 /*
- * CLUSTER commands over several nodes, each the primary of some slots and a replica of others. The lines and maps are
- * those of a redis-server 7.0.15 in a cluster of four.
+ * Tests CLUSTER commands with multiple nodes, each the primary for some slots and a replica for others. The expected
+ * reply formats come from a four-node redis-server 7.0.15 cluster.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -23,7 +23,7 @@ function lines(text: string): string[] {
   return text.slice(0, -1).split('\n')
 }
 
-test('CLUSTER NODES has one line per node with the slots of which it is the primary, with adjacent ranges merged', () => {
+test('CLUSTER NODES has one line per node, listing its primary slots with adjacent ranges merged', () => {
   assert.deepEqual(lines(threeNodes().text('CLUSTER NODES')), [
     `${A} 10.0.0.1:7000@17000 myself,master - 0 1700000000000 1 connected 0-100 8001`,
     `${B} 10.0.0.2:7000@17000 master - 0 1700000000000 2 connected 101-8000`,
@@ -129,7 +129,7 @@ test('CLUSTER SHARDS has one shard per primary, with the replicas of any of its 
   ])
 })
 
-test('CLUSTER SHARDS describes a node with the fields and values of Redis', () => {
+test('CLUSTER SHARDS describes a node with the same fields and values as Redis', () => {
   const nodes = [
     member('a', { host: 'a.example', hostname: 'a.example' }),
     member('b', { health: 'failed' }),
@@ -162,7 +162,7 @@ test('a node without data is a shard without slots', () => {
   assert.deepEqual(shards[1]![1], [])
 })
 
-test('CLUSTER REPLICAS returns the replicas of the slots of a primary', () => {
+test("CLUSTER REPLICAS returns the replicas of a primary's slots", () => {
   assert.deepEqual(plain(threeNodes().say(`CLUSTER REPLICAS ${A}`)), [
     `${B} 10.0.0.2:7000@17000 slave ${A} 0 1700000000000 1 connected`,
     `${C} 10.0.0.3:7000@17000 slave ${A} 0 1700000000000 1 connected`,
@@ -202,7 +202,7 @@ test('CLUSTER LINKS describes each connection', () => {
   ])
 })
 
-test('MEET, FORGET, RESET and FAILOVER forward the request, and return the reason of a refusal', () => {
+test('MEET, FORGET, RESET and FAILOVER forward the request, and return the reason if it is refused', () => {
   const requests: string[] = []
   const mesh = meshOf(THREE, RANGES, {
     meet: (host, busPort) => void requests.push(`meet ${host} ${busPort}`),
@@ -270,7 +270,7 @@ test('GETKEYSINSLOT returns all keys of a very large slot', () => {
   assert.equal((plain(stage.say('CLUSTER GETKEYSINSLOT 15891 1500')) as string[]).length, 1500)
 })
 
-test('a single node has all slots, and is shown at its announced, bound or used address', () => {
+test('a single node owns all slots, and reports its announced address, bind address or the address the client used', () => {
   const hostOf = (settings: Record<string, string>): unknown => {
     const [range] = plain(new Stage(settings).say('CLUSTER SLOTS')) as unknown[][]
     assert.deepEqual(range!.slice(0, 2), [0, 16383])

@@ -1,4 +1,7 @@
-/* No command makes a collection that no frame could carry. The limit is lowered here, and the node is alone. */
+/*
+ * Checks that no command can grow a collection beyond what fits in a frame. Uses a standalone node with a lowered
+ * limit.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { defaultRequestLimits } from '../../src/session/request-limits.ts'
@@ -12,8 +15,8 @@ const TOO_LARGE = /-ERR the collection would be larger than collection-size-limi
 const LONG = 'x'.repeat(500)
 
 /**
- * The last request of each row is repeated with rising numbers for `#` until it is refused, after those before it. It makes the
- * key `k` larger. `$` is a long text.
+ * Each entry lists setup requests followed by one request that grows key `k`. That request is repeated, with an
+ * increasing number for `#`, until it is refused. `$` stands for a long string.
  */
 const GROWTH: readonly (readonly string[])[] = [
   ...['HSET k # $', 'HMSET k # $', 'HSETNX k # $', 'HINCRBY k #$ 1', 'HINCRBYFLOAT k # 1e300'].map(alone),
@@ -83,7 +86,7 @@ test('every way to grow a collection is refused before its encoding is too long 
   }
 })
 
-test('pending entries count, in all groups of a stream', () => {
+test('pending entries in all consumer groups count toward the stream size limit', () => {
   const stage = smallStage()
   for (let i = 0; i < 300; i++) say(stage, 'XADD k * a a')
   for (let group = 0; group < 5; group++) say(stage, 'XGROUP CREATE k # 0', group)
@@ -104,7 +107,7 @@ test('a full list or stream can be emptied, and then grows again', () => {
     assert.doesNotMatch(say(stage, request), /^-/)
 })
 
-test('a node that is alone takes no string that it could not send to a peer', () => {
+test('a standalone node rejects a string too large to send to a peer', () => {
   const stage = new NodeStage({ 'proto-max-bulk-len': '2gb' })
   assert.match(stage.say('SETRANGE', 'k', String(carriedBytesMax), 'x'), /^-ERR string exceeds/)
 })

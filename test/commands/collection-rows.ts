@@ -1,7 +1,7 @@
 /*
- * Collection rows: runs hash and set commands on a separate keyspace, without a server, and returns raw replies and
- * events. Every effect is applied to a second keyspace at once, so that a test can check whether the replica is
- * equal. Arity and flags are not checked.
+ * Test harness that runs hash and set commands on an isolated keyspace, without a server, and returns raw replies and
+ * events. Every effect is immediately applied to a second keyspace, so tests can check that the replica matches. Arity
+ * and flags are not checked.
  */
 import assert from 'node:assert/strict'
 import { Args } from '../../resp/index.ts'
@@ -22,7 +22,7 @@ import { Prng } from '../support/prng.ts'
 
 const rows = new Map<string, Command>([...hashCommands, ...setCommands].map((row) => [row.name, row]))
 
-/** One keyspace with its own call. */
+/** A keyspace with its own call context. */
 class ScratchStore {
   readonly space: Keyspace
   readonly effects: EffectLog

@@ -1,6 +1,6 @@
 /**
- * Commands page [Rule]: docs/use/commands.md, made from the rows. A test compares the page with the file, so what is
- * written about a command is what its row says.
+ * Generates docs/use/commands.md from the command definitions. A test compares the output with the file to keep them in
+ * sync.
  */
 import type { Group } from '../../src/commands/command.ts'
 import type { CommandRow } from '../../src/commands/command-row.ts'

@@ -1,5 +1,5 @@
 /*
- * The page of commands matches the command table. `UPDATE_DOCS=1` writes it.
+ * Checks that the command reference matches the command table. `UPDATE_DOCS=1` regenerates it.
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -30,7 +30,7 @@ test('every syntax line can be parsed', () => {
   for (const row of table.byNumber) if (row.subcommands.length === 0) parseSyntax(row.syntax, row.fullName)
 })
 
-test('every summary is one sentence without a full stop', () => {
+test('every summary is one sentence without a trailing period', () => {
   for (const { fullName, summary } of table.byNumber) {
     assert.ok(!summary.endsWith('.') && summary.length < 120, fullName)
   }

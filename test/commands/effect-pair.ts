@@ -1,6 +1,6 @@
 /*
- * Effect pair: two nodes, of which the first runs requests and records effects, and the second only replays them. The
- * test controls time and random numbers, so one seed gives one run.
+ * A two-node fixture: the first node runs requests and records their effects, and the second replays them. The test
+ * controls time and randomness, so a run is deterministic for a given seed.
  */
 
 import { Args } from '../../resp/index.ts'
@@ -47,7 +47,7 @@ export class EffectPair {
     this.a.effects.isOn = true
   }
 
-  /** Runs a request on the first node; returns the raw reply. Effects wait in `a.effects.out`. */
+  /** Runs a request on the first node and returns the raw reply. Effects accumulate in `a.effects.out`. */
   run(...parts: (string | Buffer | number)[]): string {
     const { a, session } = this
     a.executor.beginTurn(this.nowMs)
@@ -141,8 +141,8 @@ export function dump(space: Keyspace): string[] {
 }
 
 /**
- * Strings can change their encoding without a change of the value (SETBIT of a bit that is set), and so can small
- * sorted sets that SORT has read.
+ * Ignores strings and sorted sets, whose encoding can change while the value does not (SETBIT of a bit that is already
+ * set, or SORT of a small sorted set).
  */
 function encodingOf(space: Keyspace, ref: number): string {
   const type = space.entries.typeOf(ref)

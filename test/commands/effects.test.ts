@@ -10,7 +10,7 @@ import { dump, EffectPair } from './effect-pair.ts'
 
 const RUN_BY_EVERY_NODE = /^(flushall|flushdb|swapdb)$/i
 const REQUESTS = 4000
-/** Requests that the grammar of the fuzzer omits: random results that are stored, and short expiries. */
+/** Requests the fuzzer grammar omits: those that store random results or set short TTLs. */
 const MORE = [
   'SPOP :set (1|2|3)',
   'SPOP :set',
@@ -79,7 +79,7 @@ function digestsOf(pair: EffectPair): Int32Array[] {
 
 for (const hasSmallLimits of [false, true]) {
   const limits = hasSmallLimits ? 'tiny' : 'default'
-  test(`the effects of any command make another store equal (${limits} encoding limits)`, () => {
+  test(`replaying the effects of any command yields an identical store (${limits} encoding limits)`, () => {
     const seed = seedOfRun()
     const random = new Prng(seed)
     const pair = new EffectPair(seed)
@@ -153,7 +153,7 @@ test('an older effect neither replaces nor removes an entry', () => {
   assert.deepEqual(dump(pair.b.space), dump(pair.a.space))
 })
 
-test('an expired key of the first store does not block effects on the second', () => {
+test('an expired key on the primary does not block effects on the replica', () => {
   const pair = new EffectPair(4)
   pair.run('SET', 'n', '5', 'PX', '10')
   pair.replay(pair.takeEffects())
@@ -163,7 +163,7 @@ test('an expired key of the first store does not block effects on the second', (
   assert.deepEqual(dump(pair.b.space), dump(pair.a.space))
 })
 
-test('the encoding that SORT gives to a sorted set is copied with it, also on the second store', () => {
+test('copying a sorted set preserves the encoding set by SORT, on the replica too', () => {
   const pair = new EffectPair(10)
   pair.run('ZADD', 'z', '1', 'a', '2', 'b')
   pair.run('SORT', 'z', 'ALPHA')
@@ -207,7 +207,7 @@ test('an effect that would write a second key is refused', () => {
   assert.deepEqual(dump(pair.b.space), before)
 })
 
-test('truncated or corrupted effects are refused without harm', () => {
+test('safely rejects truncated or corrupted effects', () => {
   const pair = new EffectPair(6)
   const requests = [
     'SET s value EX 100',
@@ -276,7 +276,7 @@ function lastPut(effects: Buffer): Buffer {
   return effects.subarray(at - EFFECT_HEADER_BYTES, at + 9 + effects.readUInt32LE(at + 5))
 }
 
-/** The same effect with the number of another type, one byte too long, or one too short. */
+/** Returns corrupted variants of the effect: wrong type code, one byte too long, or one byte too short. */
 function spoilings(put: Buffer): Buffer[] {
   const bodyAt = EFFECT_HEADER_BYTES + 5 + 4
   const wrongType = Buffer.from(put)
@@ -288,7 +288,7 @@ function spoilings(put: Buffer): Buffer[] {
   return [wrongType, longer, shorter]
 }
 
-/** One value of each type, longer than values that are sent as a whole. */
+/** Creates one value of each type, each too large to be replicated in full on every write. */
 function fillLong(pair: EffectPair): string[] {
   const words = (count: number) => Array.from({ length: count }, (_, i) => `member ${i}`)
   pair.run('SADD', 'set', ...words(4000))

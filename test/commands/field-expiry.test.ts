@@ -1,4 +1,6 @@
-/* Fields of hashes end by time: before a command sees them, and without any command. */
+/*
+ * Tests hash field expiration, both lazy (on access) and active (in the background).
+ */
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -12,7 +14,7 @@ function stageWith(...lines: string[]): NodeStage {
   return stage
 }
 
-test('no command sees a field after its time', () => {
+test('no command sees an expired field', () => {
   const replies = {
     'HGET h a': '$-1',
     'HLEN h': ':1',
@@ -42,7 +44,7 @@ test('no command sees a field after its time', () => {
   }
 })
 
-test('a hash ends with its last field', () => {
+test('a hash is deleted when its last field expires', () => {
   for (const [line, reply] of [
     ['EXISTS h', ':0'],
     ['TYPE h', '+none'],
@@ -55,7 +57,7 @@ test('a hash ends with its last field', () => {
   }
 })
 
-test('the cycle removes all fields that nobody reads, and gives their memory back', () => {
+test('the active expiry cycle removes unread fields and frees their memory', () => {
   const stage = stageWith()
   const fields = Array.from({ length: 20_000 }, (_, i) => [`f${i}`, 'v']).flat()
   stage.say('HSETEX', 'large', 'PX', '100', 'FIELDS', '20000', ...fields)
@@ -83,13 +85,13 @@ test('DEBUG DIGEST shows whether a field expires', () => {
   assert.equal(digest(), before)
 })
 
-test('under random writes, a large hash has exactly the fields whose time has not come', () => {
+test('under random writes, a large hash contains exactly its unexpired fields', () => {
   const seed = seedOfRun()
   const random = new Prng(seed)
   const stage = stageWith()
   const model = new Map<string, number>()
   for (let step = 0; step < 40_000; step++) {
-    // The hash grows and shrinks, so that its ranges are divided and joined.
+    // The hash grows and shrinks so that its ranges split and merge.
     const [field, lifeMs] = [`f${random.below(5000)}`, random.between(1, step % 10_000 < 6000 ? 5000 : 20)]
     const kind = random.below(100)
     if (kind < 90) stage.say('HSETEX', 'h', 'PX', String(lifeMs), 'FIELDS', '1', field, 'v'.repeat(kind))

@@ -1,4 +1,5 @@
-// Places of scores that only ZADD can give. Redis' results depend on the processor, so the conformance tests cannot have them.
+// Tests decoding of out-of-range geo scores, which only ZADD can create. Redis's results depend on the CPU
+// architecture, so the conformance tests cannot cover them.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -6,7 +7,7 @@ import { LATITUDE_MAX, Place } from '../../src/commands/geo/geohash.ts'
 
 const [WEST, SOUTH] = [-179.99999731779099, -85.05112751263943]
 
-test('a score outside the map has the place that Redis gives it on x86-64', () => {
+test('an out-of-range score decodes to the same position as in Redis on x86-64', () => {
   const rows: [scores: number[], longitude: number, latitude: number][] = [
     [[-1, -1.5, -1000, -1e18, 1e19], 180, LATITUDE_MAX],
     [[-1e19, -Infinity], 180, SOUTH],

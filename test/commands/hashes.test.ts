@@ -7,7 +7,7 @@ import test from 'node:test'
 import { Prng } from '../support/prng.ts'
 import { CollectionRows } from './collection-rows.ts'
 
-test('random hash commands keep a replica equal and free all memory', () => {
+test('random hash commands keep a replica in sync and leak no memory', () => {
   for (const [seed, fields, longest] of [
     [1, 20, 20],
     [2, 300, 80],
@@ -36,7 +36,7 @@ test('random hash commands keep a replica equal and free all memory', () => {
   }
 })
 
-test('hash commands publish their keyspace events in the order of Redis', () => {
+test('hash commands publish keyspace events in the same order as Redis', () => {
   const rows = new CollectionRows()
   rows.run('HSET', 'h', 'a', 1)
   rows.run('HMSET', 'h', 'b', 1)

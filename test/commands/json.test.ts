@@ -1,4 +1,7 @@
-/* JSON commands. There is no oracle: the expected replies are the examples in the public documents of RedisJSON and valkey-json. */
+/*
+ * Tests the JSON commands. There is no reference server: expected replies come from the examples in the public
+ * RedisJSON and valkey-json documentation.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { JSON_BYTES_MAX, JSON_DEPTH_MAX } from '../../src/store/json/json-text.ts'
@@ -189,7 +192,7 @@ test('a document that is too deep or too large is refused, and changes nothing',
   assert.equal(run(stage, 'JSON.GET', 'd'), '[1,2,3]')
 })
 
-test('a path that explodes gets an error', () => {
+test('a path that causes a combinatorial explosion returns an error', () => {
   const stage = new NodeStage()
   run(stage, 'JSON.SET', 'd', '$', '[1,'.repeat(100) + '1' + ']'.repeat(100))
   for (const path of [`$${'..*'.repeat(8)}`, `$${'[1,1,1,1]'.repeat(40)}`, '$..[?($..[?($..[?($..*)])])]'])
@@ -198,7 +201,7 @@ test('a path that explodes gets an error', () => {
   assert.match(String(run(stage, 'JSON.GET', 'd', '.a'.repeat(50_000))), /may have at most 65536 bytes/)
 })
 
-test('a text is accepted exactly if JSON.parse accepts it, and every edit leaves valid JSON', () => {
+test('input is accepted if and only if JSON.parse accepts it, and every edit leaves valid JSON', () => {
   const seed = seedOfRun()
   const random = new Prng(seed)
   const stage = new NodeStage()
@@ -232,7 +235,7 @@ test('a text is accepted exactly if JSON.parse accepts it, and every edit leaves
   }
 })
 
-test('a document counts in used_memory, and gives it back', () => {
+test('a document counts toward used_memory until it is deleted', () => {
   const stage = new NodeStage()
   const { arena, entries } = stage.node.space
   run(stage, 'JSON.SET', 'd', '$', `"${'x'.repeat(100_000)}"`)
@@ -241,7 +244,7 @@ test('a document counts in used_memory, and gives it back', () => {
   assert.equal(arena.usedBytes + entries.outsideBytes, 0)
 })
 
-test('a name in a path may have the byte 0xa0, as the UTF-8 of à does', () => {
+test('a path segment may contain byte 0xa0, as in the UTF-8 encoding of à', () => {
   const stage = new NodeStage()
   stage.say('JSON.SET', 'k', '$', '{"citt\xc3\xa0":1}')
   assert.equal(stage.say('JSON.GET', 'k', '$.citt\xc3\xa0'), '$3\r\n[1]\r\n')

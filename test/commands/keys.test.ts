@@ -43,7 +43,7 @@ function scanAll(
   return { keys, calls }
 }
 
-test('SCAN returns every key that exists all the time, while others are added and removed', () => {
+test('SCAN returns every key present throughout the scan, while others are added and removed', () => {
   for (const count of ['1', '10', '500']) {
     const pair = node()
     for (let i = 0; i < 2000; i++) pair.run('SET', i % 2 ? `{one slot}${i}` : `k${i}`, 'v')
@@ -85,7 +85,7 @@ test('SCAN and KEYS return neither expired keys nor keys of other types than req
   assert.equal(pair.a.space.stats.expired, 1)
 })
 
-test('an invented cursor ends the SCAN or continues it from there', () => {
+test('an arbitrary cursor either ends the SCAN or resumes from that position', () => {
   const pair = node()
   pair.run('SET', 'k', 'v')
   for (const cursor of ['9007199254740991', '18446744073709551615', '70368744177664']) {
@@ -161,7 +161,7 @@ test('a flush frees all memory, whatever types of values existed, and the store 
   }
 })
 
-test('a distant expiry is stored, returned and compared exactly', () => {
+test('a far-future expiry is stored, returned and compared exactly', () => {
   const pair = node()
   pair.run('SET', 'k', 'v')
   assert.equal(reply(pair, 'PEXPIREAT', 'k', '9007199254740991'), 1)

@@ -1,8 +1,8 @@
 /*
- * docs/run/limits.md matches the code, and every limit in it is reached by a test that it names.
+ * Checks that docs/run/limits.md matches the code and names a test that hits each limit.
  *
- * The rows of a mesh node are read off a real one; what every node has, and what gossip has, is listed here with
- * its constant. `UPDATE_DOCS=1` writes the page.
+ * Mesh limits are read from a real node. Limits common to all nodes and gossip limits are listed here with their
+ * constants. `UPDATE_DOCS=1` regenerates the page.
  */
 
 import assert from 'node:assert/strict'
@@ -36,7 +36,7 @@ const ROOT = new URL('../../', import.meta.url)
 
 type Reached = readonly [file: string, title: string]
 
-/** The test that reaches each limit of MESH LIMITS. */
+/** Maps each MESH LIMITS entry to the test that hits it. */
 const REACHED: Readonly<Record<string, Reached>> = {
   'evaluated-scripts': ['scripting/limits', 'scripts of EVAL are evicted, and loaded scripts stay'],
   'loaded-scripts-bytes': ['scripting/limits', 'loading is refused above script-cache-limit'],
@@ -162,7 +162,7 @@ const CALLED_AND_REMEMBERED: Reached = [
   'the addresses that a node calls, and the nodes of other meshes that it remembers, are limited',
 ]
 
-/** What can grow in every node, in addition to the rows of MESH LIMITS. */
+/** Limits that apply to every node, in addition to those in MESH LIMITS. */
 const OTHERS: readonly (readonly [name: string, most: number | string, beyond: string, ...Reached])[] = [
   [
     'clients',
@@ -425,7 +425,7 @@ test('docs/run/limits.md matches the code (UPDATE_DOCS=1 writes it)', () => {
   assert.equal(readFileSync(PAGE, 'utf8'), pageOf(page))
 })
 
-test('the tests that reach the limits are there', () => {
+test('the test named for each limit exists', () => {
   const reached = [...Object.values(REACHED), ...OTHERS.map(([, , , file, title]) => [file, title] as const)]
   for (const [file, title] of reached) {
     const source = readFileSync(new URL(`test/${file}.test.ts`, ROOT), 'utf8')
@@ -433,7 +433,7 @@ test('the tests that reach the limits are there', () => {
   }
 })
 
-test('a node that has done nothing is within all of its limits, and has turned nobody away', () => {
+test('an idle node is within all limits and has rejected nothing', () => {
   const { nodes } = new DataMesh({ seed: 1, size: 1, replicationFactor: 3, areDatagramsBlocked: false })
   for (const { most, name, now, shed } of limitsOf(nodes[0]!.mesh)) {
     assert.ok(now >= 0 && now <= most && Number.isSafeInteger(most) && shed === 0, name)

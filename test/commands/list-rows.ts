@@ -1,6 +1,6 @@
 /*
- * List rows: runs list commands for several clients on one keyspace, without a server, and returns raw replies,
- * events and effects. The reply of a blocked client is '' until another request or the clock ends its wait.
+ * Test harness that runs list commands for multiple clients on one keyspace, without a server, and returns raw replies,
+ * events and effects. A blocked client's reply is '' until another request or a timeout unblocks it.
  */
 import { Args } from '../../resp/index.ts'
 import { Call } from '../../src/commands/call.ts'
@@ -74,7 +74,7 @@ export class ListRows {
     return session
   }
 
-  /** Runs a request of the first client, or of another one as in `c2> BLPOP k 0`; returns the raw reply. */
+  /** Runs a request as the first client, or as a named one (`c2> BLPOP k 0`). Returns the raw reply. */
   run(line: string): string {
     const from = /^(c\d)> (.*)$/.exec(line)
     const words = (from?.[2] ?? line).split(' ')

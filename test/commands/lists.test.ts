@@ -7,7 +7,7 @@ import test from 'node:test'
 import { Prng } from '../support/prng.ts'
 import { ListRows } from './list-rows.ts'
 
-test('commands whose request is their effect declare no other, and publish the removal of an emptied key', () => {
+test('commands replicated verbatim declare no extra effect, and publish the deletion of an emptied key', () => {
   const rows = new ListRows()
   rows.run('RPUSH l a b c')
   rows.run('LPOP l')
@@ -81,7 +81,7 @@ test('an element too long for the buffer and for a cell is moved completely', ()
   assert.equal(rows.run('LINDEX b 0'), expected)
 })
 
-test('blocked clients are served in the order of their arrival, and remaining elements stay', () => {
+test('blocked clients are served in FIFO order, and leftover elements stay in the list', () => {
   const rows = new ListRows()
   const waits = ['c2> BLPOP l 0', 'c3> BRPOP l 0', 'c4> BLMPOP 0 1 l LEFT COUNT 10']
   for (const line of waits) assert.equal(rows.run(line), '')
@@ -131,7 +131,7 @@ test('a client whose list was emptied by an earlier client keeps its position', 
   assert.equal(rows.reply('c4'), '')
 })
 
-test('a push followed by a pop in the same turn wakes no client', () => {
+test('a push followed by a pop in the same batch of requests wakes no client', () => {
   const rows = new ListRows()
   rows.run('c2> BLPOP l 0')
   rows.execute('c1', 'RPUSH', 'l', 'a')
@@ -141,7 +141,7 @@ test('a push followed by a pop in the same turn wakes no client', () => {
   assert.equal(rows.waiters.count, 1)
 })
 
-test('blocking commands reply nil at once where they cannot block', () => {
+test('blocking commands return nil immediately where blocking is not allowed', () => {
   const rows = new ListRows()
   rows.mayBlock = false
   assert.equal(rows.run('BLPOP l 0'), '*-1\r\n')

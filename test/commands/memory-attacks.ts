@@ -1,10 +1,10 @@
 /*
- * Short requests that try to make a node allocate much memory, derived from the syntax lines of the command table. A new command is
- * attacked without a change here.
+ * Generates short requests that try to make a node allocate a lot of memory. They are derived from the syntax strings
+ * in the command table, so new commands are covered automatically.
  *
- * Each command is tried with each of its options, against the values of its group. There are two kinds of values: a few huge
- * elements, for arguments that are repeated, and very many tiny ones, for huge offsets and counts. A request that returns or copies a
- * huge element is also repeated in a transaction and in a script.
+ * Each command is tried with each of its options against values of its group's type. Values come in two shapes: a few
+ * huge elements (for repeated arguments) and many tiny ones (for huge offsets and counts). A request that returns or
+ * copies a huge element is also repeated in a transaction and in a script.
  */
 import { ADMIN, READONLY, WRITE } from '../../src/commands/command.ts'
 import type { CommandRow } from '../../src/commands/command-row.ts'
@@ -15,13 +15,13 @@ import { families } from '../../src/commands/families.ts'
 export type Request = readonly string[]
 
 export interface Sizes {
-  /** Of a value with huge elements. */
+  /** Size of a huge element. */
   readonly hugeBytes: number
-  /** Of a value with tiny elements. */
+  /** Element count of a value with tiny elements. */
   readonly tinyCount: number
-  /** How often an argument is repeated, and a command in a transaction or script. */
+  /** Repeat count for an argument, and for a command in a transaction or script. */
   readonly repeats: number
-  /** How often an argument is repeated when no key exists. */
+  /** Repeat count for an argument when no key exists. */
   readonly manyRepeats: number
 }
 
@@ -34,19 +34,19 @@ export interface Target {
   create(key: string): Iterable<Request>
 }
 
-/** All keys lie in one slot, so that every command can run under any placement. */
+/** All keys hash to one slot, so every command can run under any placement. */
 export const KEY = '{k}'
 export const OTHER_KEY = '{k}other'
 const ELEMENTS_PER_REQUEST = 1000
-/** `SETBIT` with the last one makes a string of 500 MB, and so does `SETRANGE` with the one before. */
+/** The first creates a 500 MB string as a `SETRANGE` offset, the second as a `SETBIT` offset. */
 const HUGE_NUMBERS = ['500000000', '4000000000', '-16000000']
 const OFFSETS_AND_COUNTS = /^(?:offset|count|stop|end|index|limit|len|num-matches|columns|rows)$/
 
-/** These end or take over the connection, or wait for something else. Other commands that administer a node are left out by their flag. */
+/** These close or take over the connection, or block on something else. Other admin commands are excluded by their flag. */
 const NOT_ATTACKED =
   /^(?:quit|reset|multi|hello|auth|select|migrate|wait|waitaof|flushall|flushdb|swapdb|client\|reply|.*subscribe)$/
 
-/** A valid value for an argument, by its name. Other integers are 1, and other strings name the first element. */
+/** Valid values by argument name. Other integers default to 1, and other strings to the name of the first element. */
 const WORDS: Readonly<Record<string, string>> = {
   start: '0',
   stop: '-1',
@@ -86,7 +86,10 @@ export function attackedRows(): CommandRow[] {
     .filter(({ flags, fullName }) => (flags & ADMIN) === 0 && !NOT_ATTACKED.test(fullName))
 }
 
-/** True if some attack must be accepted. RESTORE needs a payload, and has a test of its own; EVALSHA and FCALL run like EVAL. */
+/**
+ * True if at least one attack must be accepted. RESTORE needs a payload and has its own test; EVALSHA and FCALL behave
+ * like EVAL.
+ */
 export function hasValidRequests({ name, run, script }: CommandRow): boolean {
   return run !== undefined && !name.startsWith('restore') && (script === undefined || script === 'source')
 }
@@ -160,14 +163,14 @@ interface Choice {
   /** The optional argument or alternative to use. Others are left out, or the first alternative is taken. */
   readonly option: ArgumentDocs | undefined
   readonly repeats: number
-  /** For offsets and counts; undefined: a harmless one. */
+  /** Value for offsets and counts. If undefined, a harmless value is used. */
   readonly number: string | undefined
   readonly path: string
 }
 
 /** The requests that attack this command when the target exists. */
 export function attacksOn(row: CommandRow, { shape }: Target, sizes: Sizes): Request[] {
-  // The parser of syntax lines knows alternatives of several words only within square brackets.
+  // The syntax parser supports multi-token alternatives only inside square brackets.
   const syntax = parseSyntax(row.syntax.replace(/\|FROMLONLAT.*>/, ' BYRADIUS radius M'), row.fullName)
   const repeats = { huge: sizes.repeats, tiny: 1, missing: sizes.manyRepeats }[shape]
   const paths = {
@@ -178,7 +181,7 @@ export function attacksOn(row: CommandRow, { shape }: Target, sizes: Sizes): Req
   const choices: Choice[] = []
   for (const option of [undefined, ...optionsOf(syntax)]) {
     for (const path of paths) {
-      // Repeated arguments take long, and what they cost in memory hardly depends on the other options.
+      // Requests with repeated arguments are slow, and their memory cost barely depends on the other options.
       if (
         option === undefined ||
         option.isMultiple ||
@@ -239,7 +242,7 @@ function wordFor(row: CommandRow, { name, token, type }: ArgumentDocs, choice: C
   )
 }
 
-/** True for a short request that has replied with a huge element, or may have copied one. */
+/** True for a short request that returned a huge element or may have copied one. */
 export function isWorthRepeating(
   request: Request,
   { shape }: Target,
@@ -253,7 +256,10 @@ export function isWorthRepeating(
   )
 }
 
-/** The request many times as one transaction, and a write also as one script. Each round writes to another destination. */
+/**
+ * Repeats the request within one transaction and, for writes, also within one script. Each repetition uses a different
+ * destination key.
+ */
 export function repetitionsOf(row: CommandRow, request: Request, { repeats }: Sizes): Request[][] {
   const rounds = times(repeats, (i) => request.map((word) => (word === OTHER_KEY ? `${word}${i}` : word)))
   const script = `for i = 0, ${repeats - 1} do
@@ -266,7 +272,7 @@ export function repetitionsOf(row: CommandRow, request: Request, { repeats }: Si
   return (row.flags & WRITE) === 0 ? [transaction] : [transaction, [['EVAL', script, '1', KEY, ...request]]]
 }
 
-/** Removes all that an attack may have created. */
+/** Removes everything an attack may have created. */
 export function cleanUp({ repeats }: Sizes): Request[] {
   const remove = ['DEL', KEY, OTHER_KEY, ...times(repeats, (i) => `${OTHER_KEY}${i}`)]
   return [remove, ['SELECT', '1'], remove, ['SELECT', '0']]

@@ -17,14 +17,14 @@ function stageOf() {
 const B = '10.0.0.2:17000'
 const C = '10.0.0.3:17000'
 
-test('MESH CHAOS is allowed exactly if DEBUG is', () => {
+test('MESH CHAOS is allowed if and only if DEBUG is', () => {
   const closed = new Stage({}, meshOf([member('a')], []))
   assert.match(closed.text('MESH CHAOS STATUS'), /^ERR MESH CHAOS command not allowed\. If the enable-debug-/)
   assert.match(closed.text('DEBUG SLEEP 0'), /^ERR DEBUG command not allowed\. If the enable-debug-/)
   assert.equal(stageOf().stage.text('MESH CHAOS CLEAR'), 'OK')
 })
 
-test('MESH CHAOS is refused at a single node', () => {
+test('MESH CHAOS is refused on a standalone node', () => {
   const stage = new Stage({ 'enable-debug-command': 'yes' })
   assert.match(stage.text('MESH CHAOS CLEAR'), /^ERR this node is standalone/)
 })

@@ -1,6 +1,6 @@
 /*
- * Mesh double: a node with a mesh that the test defines: members, ranges with their owners, and the replies to
- * requests for changes. Commands that show the mesh run through the real dispatch.
+ * A node with a stubbed mesh. The test supplies the members, the slot ranges and their owners, and the results of
+ * management requests. Commands that report on the mesh run through the real dispatcher.
  */
 
 import assert from 'node:assert/strict'
@@ -88,7 +88,7 @@ export function plain(reply: Reply): unknown {
   return reply.value.map(plain)
 }
 
-/** A mesh with these nodes and ranges; everything not in `changes` has a neutral value. */
+/** Builds a mesh stub with these nodes and ranges. Anything not in `overrides` gets a neutral default. */
 export function meshOf(
   nodes: readonly MeshNode[],
   ranges: readonly SlotRange[],

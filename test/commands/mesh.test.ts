@@ -1,5 +1,5 @@
 /*
- * MESH commands over a mesh that is defined here, and the consistency levels of a connection.
+ * Tests the MESH commands against a fake mesh, and per-connection consistency levels.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -101,7 +101,7 @@ test('MESH EVENTS returns the requested number of events', () => {
   assert.deepEqual(counts, [20, 5])
 })
 
-test('MESH INFO and the section of INFO return the same figures', () => {
+test('MESH INFO and the mesh section of INFO return the same stats', () => {
   const stage = stageOf({
     figures: () => [
       ['mesh_state', 'ok'],

@@ -1,6 +1,5 @@
 /*
- * Defragmentation moves all data of a node again and again while commands run; an unmodified second node must give
- * the same replies.
+ * Repeatedly defragments a node's data while commands run, and compares its replies with those of a control node.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -68,16 +67,13 @@ const COMMANDS: readonly Say[] = [
 const KEYS = ['h', 's', 'z', 'l', 'x', 'k'].flatMap((type) =>
   [0, 1, 2, 3].map((number) => `${type}${number}`),
 )
-/**
- * Many keys are added and removed between the commands, so that the remaining ones use their pages and segments
- * sparsely.
- */
+/** Temporary keys added and removed between commands, to fragment pages and segments. */
 const PASSERS_BY = 900
 const SIZES = [30_000, ...Array.from({ length: 30 }, (_, i) => 4 * i)]
 const passersBy = (number: number, value: (size: number) => string[]): string[] =>
   SIZES.flatMap((size) => [`passer-by:${number}:${size}`, ...value(size)])
 
-test('replies do not change, whatever defragmentation moves while commands run', () => {
+test('defragmentation does not change replies', () => {
   const seed = seedOfRun()
   const random = new Prng(seed)
   const moving = new NodeStage({ ...SETTINGS })

@@ -1,6 +1,6 @@
 /*
- * Node stage: a single node with a simulated clock, files and exit. It runs commands and returns replies in the wire
- * format.
+ * Test harness for a single node with a simulated clock, file system and process exit. Runs commands and returns the
+ * raw RESP replies.
  */
 import assert from 'node:assert/strict'
 import { Args, ReplyWriter, SlabPool } from '../../resp/index.ts'
@@ -19,7 +19,7 @@ export class NodeStage {
   readonly session: Session
   wallMs = 1_700_000_000_000
   monotonicUs = 0
-  /** The time that passes with each reading of the monotonic clock. */
+  /** How far the monotonic clock advances on each read. */
   stepUs = 1
   sleptMs = 0
   collections = 0
@@ -41,7 +41,7 @@ export class NodeStage {
     return this.sayList(words)
   }
 
-  /** The same for more words than a call can take as arguments. */
+  /** Like run(), for argument lists too long to spread into a call. */
   sayList(words: readonly string[]): string {
     this.node.executor.beginTurn(this.wallMs)
     this.node.dispatch.onRequest(this.session, Args.fromList(words))

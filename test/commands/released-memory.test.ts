@@ -1,5 +1,5 @@
 /*
- * Freed memory of the store is really garbage: no object that outlives a command still refers to it.
+ * Checks that freed store memory can be garbage collected: no object that outlives a command retains it.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -11,7 +11,7 @@ const names = (count: number): string[] => Array.from({ length: count }, (_, i) 
 const scored = (element: string, i: number): string[] => [String(i), element]
 const LONG = 'x'.repeat(100_000)
 
-/** Commands of every type that read or write memory of the store. */
+/** Commands for every data type that read or write store memory. */
 const COMMANDS: readonly (readonly string[])[] = [
   ['HSET', 'h', ...names(2000).flatMap((element) => [element, 'value'])],
   ['HGET', 'h', 'element:7'],
@@ -41,13 +41,13 @@ const COMMANDS: readonly (readonly string[])[] = [
   ['COPY', 'z', 'z2'],
 ]
 
-test('no reference keeps the memory of removed keys', async () => {
+test('nothing retains the memory of deleted keys', async () => {
   const stage = new NodeStage()
   const { space } = stage.node
   const { arena } = space
   const runs: number[] = []
-  // Every value is in another segment than the one before, and any reference would keep its segment. Untouched memory
-  // costs nothing.
+  // Each value goes into a different segment than the previous one, so any leaked reference would retain a segment.
+  // Untouched memory costs nothing.
   for (const words of COMMANDS) {
     const { reservedBytes } = arena.pages
     while (arena.pages.reservedBytes === reservedBytes) runs.push(arena.allocateRun(1))
@@ -61,7 +61,7 @@ test('no reference keeps the memory of removed keys', async () => {
   for (const ref of runs) arena.freeRun(ref, 1)
   while (space.entries.large.lazyFree.step());
   for (let look = 0; look < 2; look++) dropIdleSegments(space)
-  // A weak reference keeps its target until the present turn is over.
+  // A WeakRef keeps its target alive until the end of the current event loop turn.
   await new Promise((resolve) => setImmediate(resolve))
   await new Promise<void>((resolve) => systemPorts(() => {}).collectGarbage(resolve))
   const held = segments.flatMap((bytes, i) => (bytes.deref() === undefined ? [] : [i]))

@@ -1,6 +1,6 @@
 /*
- * The memory budget of a request, in one process and with limits of 1 MB. This sees buffers, replies, effects and the store;
- * test/process/memory-attacks.test.ts runs the same attacks against real nodes, and sees the heap too.
+ * Tests the per-request memory budget in process, with 1 MB limits. This measures buffers, replies, effects and the
+ * store. test/process/memory-attacks.test.ts runs the same attacks against real nodes and also measures the heap.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -108,7 +108,7 @@ test('no command exceeds the limits with huge offsets and counts or repeated arg
   assert.deepEqual([...neverAccepted], [], 'teach memory-attacks.ts valid arguments for these commands')
 })
 
-test('the limits follow the memory of the node, and with plenty of memory they are those of Redis', () => {
+test('limits scale with node memory, and match Redis when memory is plentiful', () => {
   const names = [
     'proto-max-bulk-len',
     'client-query-buffer-limit',
@@ -149,7 +149,7 @@ test('the messages that a script publishes count towards its budget', () => {
   }
 })
 
-test('RESTORE counts what a short payload becomes in the store', () => {
+test('RESTORE is charged for the expanded size of a small payload', () => {
   const source = new NodeStage()
   source.sayList(['SADD', 'set', ...Array.from({ length: 50_000 }, (_, i) => String(i))])
   source.say('JSON.SET', 'object', '$', `{${Array.from({ length: 50_000 }, (_, i) => `"${i}":0`)}}`)
@@ -163,7 +163,7 @@ test('RESTORE counts what a short payload becomes in the store', () => {
   }
 })
 
-test('all paths of a JSON command count together, also without a memory limit', () => {
+test('all paths of a JSON command share one budget, even without a memory limit', () => {
   const paths = new Array<string>(60).fill(`$${'.a'.repeat(32_000)}`)
   assert.match(new NodeStage({ maxmemory: '128mb' }).say('JSON.GET', 'missing', ...paths), OVER_BUDGET)
   assert.match(new NodeStage().say('JSON.GET', 'missing', ...paths), /^-ERR the JSON path/)
@@ -207,7 +207,7 @@ test('an expensive write is replicated as its result, unless the result is more 
   assert.deepEqual(verbsOf(1, 'JSON.MSET', 'wide', `$["100"${',"zzz"'.repeat(5000)}]`, '1'), [EFFECT_PUT])
 })
 
-test('the error of the budget says whether earlier writes were applied', () => {
+test('the budget error says whether earlier writes were applied', () => {
   const stage = new NodeStage(SMALL)
   assert.match(stage.say('EVAL', GREEDY_SCRIPT, '0'), /earlier writes .* were applied/)
   assert.match(stage.say('JSON.GET', 'missing', `$${'.a'.repeat(32_000)}`), /split it\r\n$/)
@@ -220,7 +220,7 @@ test('a fast command does not inherit the used budget of the previous request', 
   assert.match(stage.say('SPOP', 'set', '2'), /^\*2/)
 })
 
-test('BITOP does not read a repeated source again and again, and is replicated as its result', (context) => {
+test('BITOP does not reread a repeated source, and is replicated as its result', (context) => {
   const pair = new Pair({})
   pair.run([['MSET', 'a', '\x03', 'b', '\x06']])
   pair.replicate()
@@ -258,7 +258,7 @@ test('neither RESTORE, a script nor a JSON command stores a value that is too lo
   )
 })
 
-test('DUMP of a large collection needs one buffer, also if each element grows in the RDB format', () => {
+test('DUMP of a large collection needs one buffer, even if each element is larger in RDB format', () => {
   const stage = new NodeStage()
   for (let i = 0; i < 150; i++) {
     const word = String(i).padEnd(16_384, '.')

@@ -12,7 +12,7 @@ function field(text: string, name: string): string | undefined {
   return new RegExp(`^${name}:(.*)\r$`, 'm').exec(text)?.[1]
 }
 
-test('CONFIG REWRITE writes the present values to the configuration file', () => {
+test('CONFIG REWRITE writes the current values to the configuration file', () => {
   const stage = new NodeStage()
   assert.equal(stage.say('CONFIG', 'REWRITE'), '-ERR The server is running without a config file\r\n')
   stage.node.state.configFile = 'redis.conf'
@@ -23,7 +23,7 @@ test('CONFIG REWRITE writes the present values to the configuration file', () =>
   assert.match(stage.files.get('redis.conf')!, /^# mine\nhz 50\n/)
 })
 
-test('SHUTDOWN requests the stop once and sends no reply', () => {
+test('SHUTDOWN triggers shutdown once and sends no reply', () => {
   const stage = new NodeStage()
   assert.equal(stage.say('SHUTDOWN', 'NOSAVE', 'NOW'), '')
   assert.equal(stage.say('SHUTDOWN'), '')
@@ -150,7 +150,7 @@ test('LOLWUT draws the same mesh for the same arguments, within its limits', () 
   }
 })
 
-test('MEMORY PURGE runs one garbage collection, also in a transaction, which cannot wait for it', () => {
+test('MEMORY PURGE runs one garbage collection, even in a transaction, which cannot wait for it', () => {
   const stage = new NodeStage()
   stage.say('MEMORY', 'PURGE')
   assert.equal(stage.collections, 1)
@@ -160,14 +160,14 @@ test('MEMORY PURGE runs one garbage collection, also in a transaction, which can
   assert.equal(stage.collections, 2)
 })
 
-test('MEMORY PURGE releases the large buffers that wait for reuse', () => {
+test('MEMORY PURGE releases large pooled buffers', () => {
   const stage = new NodeStage()
   giveLarge(Buffer.alloc(largeBytesMin))
   stage.say('MEMORY', 'PURGE')
   assert.equal(dropIdleLarge(), 0)
 })
 
-test('INFO returns the memory of the process outside the store', () => {
+test('INFO reports process memory outside the store', () => {
   const memory = new NodeStage().say('INFO', 'memory')
   assert.equal(field(memory, 'mem_heap_used'), '1')
   assert.equal(field(memory, 'mem_heap_total'), '2')
@@ -184,7 +184,7 @@ test('MEMORY USAGE grows with the value and is nil without a key', () => {
   assert.equal(stage.say('MEMORY', 'USAGE', 'none'), '$-1\r\n')
 })
 
-test('while writes are paused, an expired key is hidden and stays', () => {
+test('while writes are paused, an expired key is hidden but not deleted', () => {
   const stage = new NodeStage()
   stage.say('SET', 'k', 'v', 'PX', '10')
   stage.say('CLIENT', 'PAUSE', '1000', 'WRITE')
@@ -197,7 +197,7 @@ test('while writes are paused, an expired key is hidden and stays', () => {
   assert.equal(stage.say('DBSIZE'), ':0\r\n')
 })
 
-test('the removal of a large value that has expired is a latency event', () => {
+test('deleting a large expired value records a latency event', () => {
   const stage = new NodeStage({ 'latency-monitor-threshold': '1' })
   stage.say('SADD', 's', ...Array.from({ length: 1000 }, (_, i) => `m${i}`))
   stage.say('PEXPIRE', 's', '10')
@@ -223,7 +223,7 @@ test('a transaction that needs memory fails at EXEC if the memory has become ful
   }
 })
 
-test('a node without replicas refuses writes under min-replicas-to-write, also those of scripts', () => {
+test('a node without replicas refuses writes under min-replicas-to-write, including script writes', () => {
   const stage = new NodeStage({ 'min-replicas-to-write': '1' })
   assert.match(stage.say('SET', 'k', 'v'), /^-NOREPLICAS /)
   assert.match(stage.say('EVAL', "return redis.call('SET', 'k', 'v')", '0'), /^-NOREPLICAS /)

@@ -9,7 +9,7 @@ import { CollectionRows } from './collection-rows.ts'
 
 const KEYS = ['a', 'b', 'c', 'd']
 
-test('random set commands keep a replica equal and free all memory', () => {
+test('random set commands keep a replica in sync and leak no memory', () => {
   for (const [seed, spread] of [
     [1, 20],
     [2, 250],
@@ -41,7 +41,7 @@ test('random set commands keep a replica equal and free all memory', () => {
   }
 })
 
-test('set commands publish their keyspace events in the order of Redis', () => {
+test('set commands publish keyspace events in the same order as Redis', () => {
   const rows = new CollectionRows()
   rows.run('SADD', 's', 'a', 'b', 'c', 'd')
   rows.run('SADD', 's', 'a')

@@ -1,7 +1,7 @@
 /*
- * Sorted set rows: runs commands for sorted sets, sets and strings on a separate keyspace, without a server, and
- * returns raw replies and events. Every effect is applied to a second keyspace at once, so that a test can check
- * whether the replica is equal.
+ * Test harness that runs sorted set, set and string commands on an isolated keyspace, without a server, and returns raw
+ * replies and events. Every effect is immediately applied to a second keyspace, so tests can check that the replica
+ * matches.
  */
 import assert from 'node:assert/strict'
 import { Args } from '../../resp/index.ts'
@@ -30,7 +30,7 @@ const rows = new Map<string, Command>(
 )
 const BLOCKED = '(blocked)'
 
-/** One keyspace with its own call. */
+/** A keyspace with its own call context. */
 class ScratchStore {
   readonly space: Keyspace
   readonly effects: EffectLog
@@ -124,7 +124,7 @@ export class SortedSetRows {
     return reply
   }
 
-  /** The same for a request without quotes, and with the reply in one line. */
+  /** Like `run`, but takes a space-separated request (no quoting) and returns the reply on one line. */
   line(request: string): string {
     return this.run(...request.split(' '))
       .toString('latin1')

@@ -7,7 +7,7 @@ import test from 'node:test'
 import { Prng } from '../support/prng.ts'
 import { SortedSetRows } from './sorted-set-rows.ts'
 
-test('random requests keep the members, scores and versions of a replica equal', () => {
+test("random requests keep a replica's members, scores and versions in sync", () => {
   for (let seed = 0; seed < 6; seed++) {
     const random = new Prng(seed)
     const rows = new SortedSetRows()
@@ -96,7 +96,7 @@ test('each change publishes its event, followed by del for the last member', () 
   rows.assertNothingHeld()
 })
 
-test('a result that is not a number is refused and changes nothing', () => {
+test('a NaN result is refused and changes nothing', () => {
   const rows = new SortedSetRows()
   rows.line('zadd z inf a')
   assert.equal(rows.line('zincrby z -inf a'), '-ERR resulting score is not a number (NaN)')
@@ -170,6 +170,6 @@ test('members can have any bytes and any length', () => {
   rows.assertNothingHeld()
 })
 
-test('a score bound of a million digits and a letter is refused, and does not hold up the node', () => {
+test('rejects a score bound of a million digits and a letter without stalling the node', () => {
   assert.match(new SortedSetRows().line(`zcount a ${'1'.repeat(1_000_000)}x 1`), /not a float/)
 })

@@ -1,5 +1,5 @@
 /*
- * What redis-server cannot check about streams: their effects, bytes from peers, memory, and limits.
+ * Tests stream behavior that cannot be compared with redis-server: effects, peer input, memory and limits.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -24,7 +24,7 @@ function runAll(pair: EffectPair, ...lines: string[]): Buffer {
 }
 
 seeded(
-  'a replica with another clock and other directives gets the same streams, groups and times',
+  'a replica with a different clock and configuration gets the same streams, groups and timestamps',
   [seedOfRun()],
   (seed) => {
     const random = new Prng(seed)
@@ -68,7 +68,7 @@ test('the effects of a long stream are small, and a read that finds nothing has 
   }
 })
 
-test('a new primary whose clock is behind goes on with higher ids', () => {
+test('a new primary with a lagging clock still generates increasing ids', () => {
   const pair = new EffectPair(1)
   pair.replay(runAll(pair, 'XADD s * f v'))
   const expected = `$15\r\n${pair.nowMs}-1\r\n`
@@ -76,7 +76,7 @@ test('a new primary whose clock is behind goes on with higher ids', () => {
   assert.equal(pair.runOnB('XADD', 's', '*', 'f', 'v'), expected)
 })
 
-test('a client that has waited without COUNT gets at most a thousand entries', () => {
+test('a client that blocked without COUNT gets at most 1000 entries', () => {
   const stage = new NodeStage()
   for (let i = 0; i < 1001; i++) stage.say('XADD', 'other', '*', 'f', 'v')
   const reader = ownSession()
@@ -94,7 +94,7 @@ test('a replica that has missed an edit refuses the next one', () => {
 })
 
 seeded(
-  'damaged edits and values from a peer are refused, or make a stream that works',
+  'corrupted edits and values from a peer are rejected or yield a usable stream',
   [seedOfRun()],
   (seed) => {
     const random = new Prng(seed)
@@ -155,7 +155,7 @@ test('entries can follow deleted entries with higher ids', () => {
   assert.deepEqual(pair.runOnB('XRANGE', 't', '2', '3').match(/\d-0/g), ['2-0', '3-0'])
 })
 
-test('names of groups and consumers have a limit, and counters stop at 2^53 - 1', () => {
+test('group and consumer names are length-limited, and counters saturate at 2^53 - 1', () => {
   const stage = new NodeStage()
   const longest = 'n'.repeat(NAME_BYTES_MAX)
   const say = (line: string): string => stage.say(...line.replaceAll('?', longest).split(' '))
@@ -173,7 +173,7 @@ test('names of groups and consumers have a limit, and counters stop at 2^53 - 1'
   assert.match(say('XINFO STREAM t'), /entries-added\r\n:9007199254740991\r\n/)
 })
 
-test('streams count for maxmemory: they are refused or evicted, and a capped stream does not grow', () => {
+test('streams count toward maxmemory: they are refused or evicted, and a capped stream does not grow', () => {
   const stage = new NodeStage({ maxmemory: '3mb', 'maxmemory-policy': 'noeviction' })
   const add = (...words: string[]): string => stage.say('XADD', ...words, '*', 'f', 'x'.repeat(1000))
   for (let i = 0; i < 5000; i++) assert.match(add('s', 'MAXLEN', '~', '100'), /^\$/)

@@ -1,5 +1,5 @@
 /*
- * String rows: runs string and bitmap commands on a separate keyspace, without a server, and returns raw replies,
+ * Test harness that runs string and bitmap commands on an isolated keyspace, without a server, and returns raw replies,
  * events and effects. Arity and flags are not checked.
  */
 import { Args } from '../../resp/index.ts'

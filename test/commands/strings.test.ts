@@ -45,7 +45,7 @@ test('new values are replicated as full entries, one effect per key, in order', 
   ])
 })
 
-test('keyspace events have the names of Redis', () => {
+test('keyspace event names match Redis', () => {
   const rows = new StringRows()
   rows.run('SET', 'a', '1', 'EX', '10')
   rows.run('INCR', 'a')
@@ -104,7 +104,7 @@ test('counters are exact beyond 2^53, and refuse results outside int64', () => {
   for (const [request, reply] of steps) assert.equal(rows.run(...request), reply, request.join(' '))
 })
 
-test('counters keep the time to live, have any number of digits and free all memory', () => {
+test('counters keep their TTL, work with any digit count and leak no memory', () => {
   const rows = new StringRows()
   rows.run('SET', 'n', '99', 'PX', 5000)
   assert.equal(rows.run('INCR', 'n'), ':100\r\n')
@@ -115,7 +115,7 @@ test('counters keep the time to live, have any number of digits and free all mem
   assert.equal(rows.space.arena.usedBytes, 0)
 })
 
-test('encodings follow the command that wrote the string', () => {
+test('the encoding depends on the command that wrote the string', () => {
   const rows = new StringRows()
   rows.run('SET', 'a', '10')
   assert.equal(rows.encoding('a'), 'int')
@@ -185,7 +185,7 @@ test('a refused request changes nothing', () => {
   assert.deepEqual(rows.effects, [])
 })
 
-test('if an expiry option is repeated, the last value counts', () => {
+test('if an expiry option is repeated, the last value wins', () => {
   const rows = new StringRows()
   rows.run('SET', 'k', 'v', 'EX', '10', 'GET', 'EX', '20')
   assert.equal(rows.expiryMs('k'), rows.nowMs + 20000)

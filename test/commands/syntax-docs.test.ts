@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { type ArgumentDocs, parseSyntax } from '../../src/commands/documentation/command-docs.ts'
 
-/** A tree in one line: TOKEN name:type, {block}, <a|b>, * for many, [optional]. */
+/** Formats a syntax tree on one line: TOKEN name:type, {block}, <a|b>, * for repetition, [optional]. */
 function line(one: ArgumentDocs): string {
   let text = one.type === 'pure-token' ? '' : `${one.name}:${one.type}`
   if (one.type === 'oneof') text = `<${one.parts.map(line).join('|')}>`

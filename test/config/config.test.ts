@@ -1,5 +1,5 @@
 /*
- * The configuration of a node: reading, CONFIG SET and GET, changes that apply completely or not at all, and secrets.
+ * Tests node configuration: reading values, CONFIG SET and GET, atomic updates, and secrets.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -20,7 +20,7 @@ test('the default configuration has no password, no memory limit and 16 database
   assert.equal(config.outputLimit('replica').hardBytes, 268435456)
 })
 
-test('every default is in its canonical form, and every row is complete', () => {
+test('every default is in canonical form, and every directive definition is complete', () => {
   const config = new Config()
   for (const row of directives) {
     if (!row.isSecret) assert.equal(config.get([row.name])[1], row.default, row.name)
@@ -59,7 +59,7 @@ test('one bad value changes nothing at all', () => {
   assert.equal(config.source('maxmemory'), 'default')
 })
 
-test('hz is moved into its range, other numbers outside their range are refused', () => {
+test('hz is clamped to its range, while other out-of-range numbers are refused', () => {
   const config = new Config()
   config.set('hz', '1000')
   assert.equal(config.number('hz'), 500)
@@ -75,7 +75,7 @@ test('output limits can be changed for one class of clients', () => {
   assert.equal(config.get(['client-output-buffer-limit'])[1], 'normal 0 0 0 slave 1024 2 3 pubsub 4 5 6')
 })
 
-test('an older name sets and gets the same value', () => {
+test('a legacy alias sets and gets the same value', () => {
   const config = new Config()
   config.set('hash-max-ziplist-entries', '3')
   assert.deepEqual(config.get(['hash-max-*-entries']), [
@@ -126,7 +126,7 @@ test('secrets can be read only by their name', () => {
   assert.ok(!JSON.stringify(config.set('hz', 'hunter2')).includes('hunter2'))
 })
 
-test('describe tells where each value came from', () => {
+test('describe reports the source of each value', () => {
   const config = new Config()
   config.set('maxmemory', '1kb')
   const described = config.describe()
@@ -140,7 +140,7 @@ test('describe tells where each value came from', () => {
   )
 })
 
-test('CONFIG SET accepts the value that appendonly has, and says how to get the other one', () => {
+test('CONFIG SET accepts the current value of appendonly, and otherwise explains how to change it', () => {
   const config = new Config()
   assert.match(config.set('appendonly', 'yes')!, /it can only be set at startup: do a rolling/)
   assert.equal(config.set('appendonly', 'no'), undefined)

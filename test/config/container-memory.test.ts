@@ -1,4 +1,4 @@
-// The default of maxmemory follows the limit of the cgroup.
+// Tests how the default maxmemory is derived from the cgroup memory limit.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -41,7 +41,7 @@ test('the lowest limit of a cgroup and its ancestors is found', () => {
 const load = (...argv: string[]) =>
   loadConfig({ argv, environment: {}, readFile: () => '', ownFlags: OWN_FLAGS, containerBytes: 1024 * MB })
 
-test('maxmemory follows the limit unless it is given, and the policy stays noeviction', () => {
+test('maxmemory is derived from the limit unless set explicitly, and the policy stays noeviction', () => {
   const { config, notices } = load()
   assert.equal(config.number('maxmemory'), 384 * MB)
   assert.equal(config.text('maxmemory-policy'), 'noeviction')
@@ -71,7 +71,7 @@ test('CONFIG SET gives a node no more maxmemory than its container or its own co
   assert.deepEqual(taken(...planLocalMesh([], load(), false).nodes[0]!.argv.slice(1)), [43, 43, 43, 43])
 })
 
-test('the limits of replies and scripts follow the memory of the node, unless they are given', () => {
+test('reply and script limits scale with node memory unless set explicitly', () => {
   const limits = (config: Config): number[] =>
     (['proto-max-reply-len', 'lua-memory-limit'] as const).map((name) => config.number(name) / MB)
   assert.deepEqual(limits(load('--maxmemory', '0').config), [64, 128])
@@ -92,7 +92,7 @@ test('the limits of replies and scripts follow the memory of the node, unless th
   )
 })
 
-test('the nodes of a local mesh share the limit, but each gets all of a given maxmemory', () => {
+test('nodes of a local mesh share the cgroup limit, but an explicit maxmemory applies per node', () => {
   const limits = (...argv: string[]): number[] =>
     planLocalMesh(argv, load(...argv), false).nodes.map(
       (node) => load(...node.argv.slice(1)).config.number('maxmemory') / MB,
@@ -102,7 +102,7 @@ test('the nodes of a local mesh share the limit, but each gets all of a given ma
   assert.deepEqual(limits('--nodes', '2', '--maxmemory', '300mb'), [300, 300])
 })
 
-test('the table of limits in the documents is right', () => {
+test('the limits table in the documentation is correct', () => {
   const rows = [...readText('docs/run/deploy.md').matchAll(/^\| (\d+) MB \| `(\w+)` \| `(\w+)` \|$/gm)]
   assert.ok(rows.length >= 3)
   for (const [, limit, ...shown] of rows)

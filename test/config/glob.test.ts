@@ -1,5 +1,5 @@
 /*
- * Globs: the results of Redis' stringmatchlen, including edge cases, and patterns that are meant to be slow.
+ * Tests glob matching against the results of Redis's stringmatchlen, including edge cases and pathological patterns.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -7,7 +7,7 @@ import { matchesAll, matchesGlob } from '../../src/config/glob.ts'
 import { Prng } from '../support/prng.ts'
 
 function matches(pattern: string, text: string, ignoresCase = false): boolean {
-  // The bytes around both must not matter.
+  // Bytes surrounding the pattern and the input must not affect the result.
   const p = Buffer.from(`*${pattern}*`, 'latin1')
   const t = Buffer.from(`x${text}x`, 'latin1')
   return matchesGlob(p, 1, p.length - 1, t, 1, t.length - 1, ignoresCase)
@@ -61,7 +61,7 @@ test('case is ignored on request, except for escaped bytes in a class', () => {
   assert.ok(!matches('\xe9', '\xc9', true))
 })
 
-test('the pattern that matches everything is recognised', () => {
+test('recognizes the match-all pattern', () => {
   assert.equal(matchesAll(Buffer.from('*'), 0, 1), true)
   assert.equal(matchesAll(Buffer.from('**'), 0, 2), false)
   assert.equal(matchesAll(Buffer.from('a'), 0, 1), false)
@@ -79,7 +79,7 @@ test('simple patterns agree with regular expressions', () => {
   }
 })
 
-test('patterns of ten thousand stars are matched at once (B-9)', () => {
+test('patterns with 10,000 stars match quickly (B-9)', () => {
   const stars = '*a'.repeat(10_000)
   assert.equal(matches(stars, 'a'.repeat(1 << 20)), true)
   assert.equal(matches(`${stars}b`, 'a'.repeat(1 << 20)), false)

@@ -43,7 +43,7 @@ test('flags win over the environment, the environment over the file, the file ov
   assert.equal(config.source('port'), 'default')
 })
 
-test('a flag takes its value after a space or an equals sign, and yes or no directives also without one', () => {
+test('a flag takes its value after a space or an equals sign, and boolean flags may omit it', () => {
   const { config, errors } = load({
     argv: ['--port=7000', '--lazyfree-lazy-expire', '--bind', '127.0.0.1', '-::1', '--log-level', 'debug'],
   })
@@ -54,7 +54,7 @@ test('a flag takes its value after a space or an equals sign, and yes or no dire
   assert.equal(config.text('loglevel'), 'debug')
 })
 
-test('the flags for the mesh are read', () => {
+test('parses mesh flags', () => {
   const { config, errors } = load({
     argv: ['--id', 'n1', '--seeds', 'a:1,[::1]:2', '--roles', 'dc-x,edge', '--write-consistency', 'ALL'],
     environment: { HYPERCACHE_REPLICATION_FACTOR: '2' },
@@ -131,7 +131,7 @@ test('a missing file and an include loop are errors', () => {
   assert.match(loadFile('include *.conf').errors[0]!, /wildcards are not supported/)
 })
 
-test('snapshot points are refused without appendonly, and the other lines about the disk are accepted', () => {
+test('snapshot points are refused without appendonly, and other persistence directives are accepted', () => {
   assert.match(
     loadFile('save 3600 1\nsave 300 100\n').errors.join(),
     /save: snapshot-only persistence is not supported/,
@@ -140,7 +140,7 @@ test('snapshot points are refused without appendonly, and the other lines about 
   assert.deepEqual(loadFile('save ""\nappendonly no\nappendfsync always\nrdbcompression no\n').errors, [])
 })
 
-test('directives without effect are accepted, with a notice only if they are not at their default', () => {
+test('no-op directives are accepted, with a notice only for non-default values', () => {
   const { errors, notices, config } = loadFile('daemonize no\nrdbcompression no\nio-threads 4\n')
   assert.deepEqual(errors, [])
   assert.equal(notices.length, 2)
@@ -148,7 +148,7 @@ test('directives without effect are accepted, with a notice only if they are not
   assert.equal(config.get(['rdbcompression'])[1], 'no')
 })
 
-test('unknown environment variables give a notice, empty ones and those of Kubernetes services do not cause errors', () => {
+test('unknown environment variables produce a notice; empty ones and Kubernetes service variables cause no errors', () => {
   const { errors, notices, config } = load({
     environment: {
       HYPERCACHE_PORT: 'tcp://10.0.0.1:6379',
@@ -183,7 +183,7 @@ test('unknown, repeated, misplaced or valueless flags are errors', () => {
   ])
 })
 
-test('flags of the command itself are returned to it', () => {
+test('command-specific flags are returned to the caller', () => {
   const { own, errors, config } = load({ argv: ['--nodes', '3', '--port', '1'], ownFlags: ['nodes'] })
   assert.deepEqual(errors, [])
   assert.equal(own.get('nodes'), '3')

@@ -1,5 +1,5 @@
 /*
- * The log, line by line, with a list as its output and a number as its clock.
+ * Tests the logger with an in-memory sink and a fake clock.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -21,7 +21,7 @@ test('a line is one JSON object with the number pino uses for the level', () => 
   ])
 })
 
-test('levels below the threshold are not logged, also by child loggers', () => {
+test('levels below the threshold are not logged, including by child loggers', () => {
   const { log, lines } = world()
   const child = log.child('store')
   child.verbose('quiet')
@@ -66,7 +66,7 @@ test('the number of suppressed messages is logged even if the message is not rep
   assert.deepEqual([records()[10].msg, records()[10].comp], ['suppressed 2', 'mesh'])
 })
 
-test('above a number of different messages the others share one limit', () => {
+test('beyond the cap on distinct messages, further messages share one rate limit', () => {
   const { log, lines } = world()
   for (let i = 0; i < 5000; i++) log.notice(`message ${i}`)
   assert.equal(lines.length, 1024 + 10)
@@ -80,14 +80,14 @@ test('a message is still logged after the clock was set back', () => {
   assert.equal(lines.length, 12)
 })
 
-test('a field with the name of a secret is hidden', () => {
+test('redacts fields named like secrets', () => {
   const { log, lines } = world()
   log.notice('login', { requirepass: 'hunter2', meshSecret: 'hunter2', token: 'hunter2', user: 'bob' })
   assert.ok(!lines[0]!.includes('hunter2'))
   assert.ok(lines[0]!.includes('bob'))
 })
 
-test('fields cannot replace the standard fields, nor contain bytes or long texts', () => {
+test('fields cannot override standard fields or contain binary data or long strings', () => {
   const { log, records } = world()
   log.notice('x', {
     msg: 'y',

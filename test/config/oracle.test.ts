@@ -112,7 +112,7 @@ async function pairsOf(pattern: string): Promise<Map<string, string>> {
   return new Map(flat.flatMap((name, index) => (index % 2 === 0 ? [[name, flat[index + 1]!]] : [])))
 }
 
-test('every directive of Redis is known, with its default', async (t) => {
+test('recognizes every Redis directive, with the same default', async (t) => {
   if (server === undefined) return t.skip('no redis-server')
   const config = new Config()
   for (const [name, text] of await pairsOf('*')) {

@@ -1,5 +1,5 @@
 /*
- * Directives that are valid alone but wrong together: refused at start and by CONFIG SET.
+ * Tests that individually valid but conflicting directives are rejected at startup and by CONFIG SET.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -38,7 +38,7 @@ const REFUSED: readonly (readonly [flags: string, error: RegExp])[] = [
   ],
 ]
 
-test('contradicting directives are refused at start, with an error that names both', () => {
+test('conflicting directives are refused at startup, with an error that names both', () => {
   for (const [flags, error] of REFUSED) {
     const { errors } = load(...flags.split(' '))
     assert.match(errors[0] ?? 'accepted', error, flags)
@@ -85,7 +85,7 @@ test('configured timeouts are passed to gossip', () => {
   )
 })
 
-test('the defaults of the directives match those of gossip', () => {
+test('directive defaults match the gossip library defaults', () => {
   const { splitBrain } = membershipSettings(load().config)
   const { downAllWhenUnstableMs, stableAfterMs, strategy } = splitBrain
   assert.deepEqual([strategy, stableAfterMs, downAllWhenUnstableMs], ['keep-majority', undefined, 'derived'])

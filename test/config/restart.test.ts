@@ -1,5 +1,5 @@
 /*
- * What a restart makes of a value that CONFIG SET has changed, with and without CONFIG REWRITE.
+ * Tests whether values changed by CONFIG SET survive a restart, with and without CONFIG REWRITE.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -21,7 +21,7 @@ test('CONFIG REWRITE saves a value, unless a flag overrides the file', () => {
   assert.deepEqual(config.unsaved, ['maxmemory'])
 })
 
-test('a rewritten file with a new requirepass keeps what nodes prove to each other', () => {
+test('rewriting the file with a new requirepass preserves the peer authentication secret', () => {
   for (const former of ['a former password', '']) {
     const file = `requirepass "${former}"\n`
     const config = load(file)
@@ -47,7 +47,7 @@ test('CONFIG REWRITE does not save a password that a flag reads from a file', ()
   assert.deepEqual(config.unsaved, ['requirepass'])
 })
 
-test('a value is refused if it is too long in the form that other nodes and the file get', () => {
+test('rejects a value that is too long once serialized for peers and the config file', () => {
   const percentiles = Array.from({ length: 21_000 }, () => '.5').join(' ')
   assert.match(load('').set('latency-tracking-info-percentiles', percentiles) ?? '', /at most 65536 bytes/)
 })

@@ -70,7 +70,7 @@ test('the nodes of hypercache mesh get the secrets, but not as arguments', () =>
   }
 })
 
-test('a file holds a secret, with or without the end of its line, and is not copied by CONFIG REWRITE', () => {
+test('a secret file is read with or without a trailing newline, and CONFIG REWRITE does not copy the secret', () => {
   const files = { '/run/a': 'from a file\n', '/run/b': SECRET, 'a.conf': 'requirepass-file /run/a\n' }
   const { config, errors } = load(['a.conf', '--mesh-secret-file', '/run/b'], files)
   assert.deepEqual(errors, [])

@@ -1,5 +1,5 @@
 /*
- * Parsing of values: units, globs, quoting and event letters, each as a table.
+ * Table-driven tests for value parsing: units, globs, quoting and keyspace event flags.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -10,7 +10,7 @@ import { formatMemory, parseMemory } from '../../src/config/memory-units.ts'
 import { parseValue } from '../../src/config/parse-value.ts'
 import { quoteWord, splitWords } from '../../src/config/words.ts'
 
-test('k is a thousand and kb is 1024, in any case', () => {
+test('k is 1000 and kb is 1024, case-insensitively', () => {
   const rows: [string, bigint | undefined][] = [
     ['0', 0n],
     ['', 0n],
@@ -46,7 +46,7 @@ test('memory is written in its largest exact unit and parsed to the same value',
   }
 })
 
-test('a glob matches names in any case', () => {
+test('a glob matches names case-insensitively', () => {
   const rows: [string, string, boolean][] = [
     ['*', 'maxmemory', true],
     ['max*', 'maxmemory', true],
@@ -75,7 +75,7 @@ test('a pattern with many stars is matched quickly', () => {
   assert.equal(matchesName('*a'.repeat(200), 'a'.repeat(4000) + 'b'), false)
 })
 
-test('words are split as in redis.conf', () => {
+test('lines are tokenized as in redis.conf', () => {
   const rows: [string, string[] | undefined][] = [
     ['port 6379', ['port', '6379']],
     ['  a \t b  ', ['a', 'b']],
@@ -91,7 +91,7 @@ test('words are split as in redis.conf', () => {
   for (const [line, words] of rows) assert.deepEqual(splitWords(line), words, line)
 })
 
-test('a quoted word is parsed to the same bytes', () => {
+test('a quoted token round-trips', () => {
   const all = Array.from({ length: 256 }, (_, code) => String.fromCharCode(code)).join('')
   for (const word of ['', 'plain', 'a b', '#no comment', 'say "x"', "it's", '\\', all]) {
     assert.deepEqual(splitWords(`x ${quoteWord(word)}`), ['x', word])
@@ -99,7 +99,7 @@ test('a quoted word is parsed to the same bytes', () => {
   assert.equal(quoteWord('127.0.0.1:6379'), '127.0.0.1:6379')
 })
 
-test('event letters are kept in the order of Redis, also the n that it leaves out behind A', () => {
+test('event flags are kept in Redis order, including the n that Redis omits after A', () => {
   const rows: [string, string][] = [
     ['', ''],
     ['KEA', 'AKE'],

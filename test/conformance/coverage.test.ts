@@ -1,6 +1,6 @@
 /*
- * Every command has its own conformance case (wrong numbers of arguments alone do not count), every script is run,
- * and no two cases have the same name.
+ * Checks that every command has its own conformance case (arity cases do not count), every script is run, and case
+ * names are unique.
  */
 
 import assert from 'node:assert/strict'
@@ -55,15 +55,15 @@ function namesOf(command: Command): string[] {
 }
 
 /**
- * MESH exists only here. test/commands tests it, and the HTTP and process tests cover its ITEM and CHAOS. JSON has no oracle:
- * test/commands/json.test.ts has its documented replies.
+ * Redis has no MESH command. test/commands tests it, and the HTTP and process tests cover MESH ITEM and MESH CHAOS.
+ * JSON has no reference server: test/commands/json.test.ts checks its documented replies.
  */
 const rows = families
   .flat()
   .filter((row) => row.name !== 'mesh' && row.group !== 'json')
   .flatMap(namesOf)
 
-test('every row of the command table has a conformance case', async () => {
+test('every command has a conformance case', async () => {
   const called = new Set<string>()
   for (const script of scripts.filter((file) => file !== 'arity.ts')) {
     for (const one of await casesOf(script)) {
@@ -79,7 +79,7 @@ test('every row of the command table has a conformance case', async () => {
   )
 })
 
-test('every row of the command table is called with the wrong number of arguments', async () => {
+test('every command has a wrong-arity case', async () => {
   const listed = new Set(COMMANDS.map((row) => row.split(' ')[0]))
   for (const one of (await Promise.all(scripts.map(casesOf))).flat())
     if (one.name === aboutCommands('ping -1').name)
@@ -109,7 +109,7 @@ test('no two cases of a script have the same name', async () => {
   }
 })
 
-test('of the commands of redis-server 7.0, only those are missing that the documents name', {
+test('every unsupported redis-server 7.0 command is documented as missing', {
   skip: !hasRealRedis(),
 }, async (t) => {
   const server = await startRealRedis()

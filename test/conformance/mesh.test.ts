@@ -1,8 +1,8 @@
 /*
- * The conformance scripts of one node, run on a mesh, at a node that owns no keys. They run twice: with two other
- * nodes that are each the primary of half of the keys, and with one node that is the primary of all, so that
- * transactions and clients blocked on several keys are not refused. All requests that a mesh refuses or answers
- * differently are listed here.
+ * Runs the single-node conformance scripts against a mesh, through a node that owns no keys. They run twice: with two
+ * other nodes that are each the primary for half of the keys, and with one primary for all keys, so that transactions
+ * and multi-key blocking commands are not refused. Every request that a mesh refuses or handles differently is listed
+ * here.
  */
 
 import assert from 'node:assert/strict'
@@ -39,7 +39,7 @@ import { cases as strings } from './scripts/strings.ts'
 import { cases as transactions } from './scripts/transactions.ts'
 import { cases as wrongTypes } from './scripts/wrong-types.ts'
 
-/** Requests that need keys of several slots at one moment are refused as in Redis Cluster (-CROSSSLOT). */
+/** Requests that need atomic access to keys in multiple slots are refused with -CROSSSLOT, as in Redis Cluster. */
 const REFUSED = [
   'BLMOVE',
   'BLMPOP',
@@ -48,7 +48,7 @@ const REFUSED = [
   'BRPOPLPUSH',
   'BZMPOP',
   'MSETNX',
-  // A queued request has its reply already: MULTI accepts keys of one slot.
+  // A queued request has already been replied to, so MULTI only accepts keys from one slot.
   'MULTI',
 ]
 
@@ -75,10 +75,16 @@ const DIFFERENT: readonly (readonly [pattern: RegExp, why: string])[] = [
   ],
 ]
 
-/** Without copies there are no tombstones: a watched key that was created and removed never existed. */
+/**
+ * Without replicas there are no tombstones, so a watched key that was created and deleted appears never to have
+ * existed.
+ */
 const WITHOUT_COPIES = /WATCH notices what a woken client took/
 
-/** Cases about the node's own part of the cluster; test/process/cluster-face.test.ts checks its structure. */
+/**
+ * Cases that depend on the node's own share of the cluster. test/process/cluster-face.test.ts checks their reply
+ * structure.
+ */
 const OF_ONE_NODE = /INFO, NODES, SLOTS|the mode is|KEYSINSLOT|still lies|FAILOVER and RESET|in a transaction/
 
 function casesOf(families: Readonly<Record<string, readonly Case[]>>): Case[] {

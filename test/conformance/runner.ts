@@ -1,10 +1,10 @@
 /*
- * Conformance runner: runs the cases of a script on a real Redis and on this server, and shows the first difference.
+ * Conformance runner: runs a script's cases against a real Redis and this server, and reports the first difference.
  *
- * Each case runs on new connections over an empty database, in RESP2 and RESP3, command by command; a sample runs
- * again with every request sent byte by byte, and all in one write (table B-2). A command on a second connection is
- * followed by round trips on a third, so that both servers have certainly read it before the next command is sent,
- * without sleeps.
+ * Each case runs command by command on new connections and an empty database, in RESP2 and RESP3. A sample of cases
+ * also runs with requests sent byte by byte, and with all requests in a single write. After a command on a second
+ * connection, round trips on a control connection ensure, without sleeping, that the server has read it before the next
+ * command is sent.
  */
 import assert from 'node:assert/strict'
 import test, { after, before } from 'node:test'
@@ -30,14 +30,17 @@ const FLAGS = ['--enable-debug-command', 'yes']
 const SAMPLE_EVERY = 4
 const BYTEWISE_BYTES_MAX = 600
 
-/** Requests that are answered by several messages instead of one reply. */
+/** Commands that produce several messages instead of one reply. */
 const STREAMING = /^(p|s|pun|un|sun)?subscribe$|^monitor$/i
 /**
- * In a mesh these need several round trips to all nodes: the reply to a later request does not prove that they are
- * done.
+ * In a mesh these take several round trips to all nodes, so a reply to a later request does not prove they have
+ * finished.
  */
 const OF_ALL_NODES = /^(flushall|flushdb|swapdb)$/i
-/** In one write the replies could not be distinguished, or another connection is needed in between. */
+/**
+ * Commands that cannot be sent in a single write, because their replies could not be told apart or another connection
+ * is needed in between.
+ */
 const NOT_TOGETHER = /^(p|s|pun|un|sun)?subscribe$|^monitor$|^quit$|^client$|^reset$|^hello$|^debug$|^scan$/i
 
 export interface Contest {
@@ -47,14 +50,14 @@ export interface Contest {
   readonly oracle?: ServerKind
   /** The server under test; by default one node of ours. */
   readonly startOurs?: (flags: readonly string[]) => Promise<Subject>
-  /** Further flags of the server under test. */
+  /** Extra flags for the server under test. */
   readonly ourFlags?: readonly string[]
   /**
-   * An error that differs intentionally: the rest of the case, which depends on it, is not compared. This function is
-   * called for each command that got it.
+   * An error that intentionally differs from Redis. The rest of the case depends on the failed command and is not
+   * compared. The callback runs for each command that returned the error.
    */
   readonly meantToDiffer?: { readonly error: RegExp; onMet(command: string): void }
-  /** The cases take turns at RESP2 and RESP3, and none is sent byte by byte. */
+  /** Alternates cases between RESP2 and RESP3 and skips byte-by-byte delivery. */
   readonly isBrief?: boolean
 }
 
@@ -95,7 +98,10 @@ export function conformance(family: string, cases: readonly Case[], contest: Con
   }
 }
 
-/** On one node, and at a replica of the default mesh. together.test.ts has the latter for the cases of redis-server 7.0. */
+/**
+ * Runs the cases on a standalone node and through a replica of the default mesh. together.test.ts does the latter for
+ * the redis-server 7.0 cases.
+ */
 export function conformanceWith(oracle: ServerKind, family: string, cases: readonly Case[]): void {
   conformance(family, cases, { oracle })
   conformance(`${family}, through a replica`, cases, { oracle, startOurs: startDefaultSubject })
@@ -146,7 +152,7 @@ function firstInList(ours: readonly Reply[], theirs: readonly Reply[]): string |
   return undefined
 }
 
-/** The command of the reply at this position; for one in a transaction, MULTI. */
+/** Name of the command that produced the reply at this position, or MULTI if it is part of a transaction. */
 function nameOf(actions: readonly Action[], at: number): string {
   const { client } = actions[at]!
   const sent = actions.slice(0, at + 1).filter((one) => one.kind === 'send' && one.client === client)
@@ -161,7 +167,10 @@ function byKey(messages: readonly Reply[]): Reply[] {
   return keyed.sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0)).map(([, message]) => message)
 }
 
-/** `__keyspace@0__:key` event, or `__keyevent@0__:event` key; undefined if it is not a keyspace event. */
+/**
+ * Extracts the key from a keyspace notification (`__keyspace@0__:key` event, or `__keyevent@0__:event` key). Returns
+ * undefined for other messages.
+ */
 function keyOfEvent({ value }: Reply): string | undefined {
   const [channel, word] = typeof value === 'string' ? [] : value.slice(-2).map((part) => String(part.value))
   const named = /^__key(space|event)@\d+__:(.*)$/s.exec(channel ?? '')
@@ -169,7 +178,7 @@ function keyOfEvent({ value }: Reply): string | undefined {
   return named[1] === 'space' ? named[2] : word
 }
 
-/** An event of a key that the runner itself has accessed. */
+/** True for a notification about a key that the runner itself accessed. */
 function isOfStage(reply: Reply): boolean {
   return keyOfEvent(reply)?.startsWith('far:') === true
 }
@@ -177,7 +186,7 @@ function isOfStage(reply: Reply): boolean {
 const isIdOfClient = (argument: Argument): boolean => typeof argument === 'string' && /^@c\d$/.test(argument)
 const STAGE_LINES = /^seen \[0\] "(PING"$|UNSUBSCRIBE"$|EXISTS" "far:)/
 
-/** Lines of MONITOR, without time and address, and without the runner's own PINGs. */
+/** Strips the timestamp and address from MONITOR lines and drops the runner's own commands. */
 function withoutClock(replies: readonly Reply[]): Reply[] {
   const cleaned = replies.map((reply) =>
     reply.type === 'status' && typeof reply.value === 'string'
@@ -201,8 +210,9 @@ interface Run {
 }
 
 /**
- * `ending`: an error after which no more commands are sent, because later ones could wait for its effect. `expected`: the run
- * waits for as many replies as this transcript has. In a mesh a reply may need any number of hops.
+ * Runs a case and records its output. Stops sending after an error that matches `stopError`, because later commands
+ * might block on the failed command's effect. Waits for as many replies as `expected` has, since in a mesh a reply can
+ * take any number of hops.
  */
 async function transcriptOf(
   server: Subject,
@@ -223,7 +233,7 @@ async function transcriptOf(
   }
 }
 
-/** Connections to each node of a server that stay open: no case can change their state. */
+/** Persistent control connections to each node of a server. Cases cannot change their state. */
 const controls = new WeakMap<Subject, Promise<readonly RespSocket[]>>()
 
 function controlsOf(server: Subject): Promise<readonly RespSocket[]> {
@@ -239,10 +249,7 @@ function controlsOf(server: Subject): Promise<readonly RespSocket[]> {
 class Stage {
   private readonly clients = new Map<string, RespSocket>()
   private readonly server: Subject
-  /**
-   * One connection to each node, because a setting of a server applies to all of its nodes. The first one gets the
-   * requests.
-   */
+  /** One connection per node, because settings must be applied to every node. The first node receives the requests. */
   private readonly nodes: readonly RespSocket[]
   private readonly control: RespSocket
   private readonly ids = new Map<string, string>()
@@ -257,7 +264,7 @@ class Stage {
   static async open(server: Subject, one: Case, actions: readonly Action[], protocol: 2 | 3): Promise<Stage> {
     const stage = new Stage(server, await controlsOf(server))
     await stage.control.call('FLUSHALL')
-    // The time of the expiry cycle is random, so an expired key is removed when it is accessed.
+    // Active expiry has unpredictable timing, so expire keys only on access.
     await stage.everywhere('DEBUG', 'SET-ACTIVE-EXPIRE', '0')
     for (const [name, value] of Object.entries(one.config ?? {})) {
       const known = await stage.control.call('CONFIG', 'GET', name)
@@ -275,7 +282,7 @@ class Stage {
     return stage
   }
 
-  /** The reply of the node that got the request. */
+  /** Runs a command on every node and returns the first node's reply. */
   private async everywhere(...argv: string[]): Promise<Reply> {
     const replies = await Promise.all(this.nodes.map((node) => node.call(...argv)))
     return replies[0]!
@@ -317,7 +324,7 @@ class Stage {
     return replies
   }
 
-  /** A page of SCAN ends with the keys of one node: for a mesh all pages are read and combined into one. */
+  /** In a mesh, a SCAN page never spans nodes, so read all pages and merge them into one. */
   private async wholeScan(client: RespSocket, { argv }: Action, first: Reply): Promise<Reply> {
     if (this.nodes.length === 1 || !/^scan$/i.test(String(argv[0])) || typeof first.value === 'string')
       return first
@@ -349,9 +356,10 @@ class Stage {
   }
 
   /**
-   * Bytes written on loopback before a PING are readable when the PING is. Servers read connections in any order
-   * within one turn, and may delay a busy one by another turn: three turns are enough. Requests between nodes stay in
-   * order, so a reply about a key of another node proves that earlier requests have arrived there.
+   * Waits until the server has read everything sent so far. On loopback, bytes written before a PING are readable no
+   * later than the PING. A server reads connections in any order within an event loop iteration and may defer a busy
+   * one to the next, so three round trips suffice. Requests between nodes stay in order, so a reply for a key on
+   * another node proves that earlier requests have arrived there.
    */
   private async settle(): Promise<void> {
     const requests = [['PING'], ...(this.server.farKeys ?? []).map((key) => ['EXISTS', key])]
@@ -362,7 +370,10 @@ class Stage {
     }
   }
 
-  /** The reply to a change of subscriptions waits for every other node. So does this one, which is sent behind it. */
+  /**
+   * A subscription change replies only after all other nodes acknowledge it. This later UNSUBSCRIBE does too, so it
+   * acts as a barrier.
+   */
   private async settleSubscription(): Promise<void> {
     await this.control.call('UNSUBSCRIBE')
     await this.settle()
@@ -375,11 +386,11 @@ class Stage {
     }
   }
 
-  /** Output that was not read yet: replies on other connections, messages, pushes, a closed socket. */
+  /** Collects the unread replies, messages and pushes of every connection. */
   async collectRests(): Promise<Transcript['rests']> {
     await this.settle()
     await setImmediate()
-    // A message for another connection may need a further hop between nodes, and a long one several reads.
+    // A message for another connection may need an extra hop between nodes, and a large one may need several reads.
     if (this.clients.size > 1) await this.settle()
     const rests: Transcript['rests'] = new Map()
     for (const [name, client] of this.clients) {

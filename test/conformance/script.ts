@@ -1,11 +1,10 @@
 /*
- * Script: the language of the conformance scripts, which contain commands and no expected replies.
+ * The DSL for conformance scripts. Scripts contain only commands; a real Redis supplies the expected replies.
  *
- * A case is a sentence and a list of commands; the real Redis provides the right replies. A command is a line that is
- * split as in redis-cli (quotes, \n, \xHH), or a list of arguments. `c2> ...` runs it on a second connection without
- * waiting for the reply; `await c2` reads that reply (otherwise it is read at the end); `close c2` closes the
- * connection; an argument `@c2` is the id of that connection. Wrappers name allowed differences: unordered('SMEMBERS
- * s').
+ * A case is a name and a list of commands. A command is either an argument list or a line that is split as in redis-cli
+ * (quotes, \n, \xHH). `c2> ...` runs it on a second connection without waiting for the reply; `await c2` reads that
+ * reply (otherwise it is read at the end); `close c2` closes the connection; the argument `@c2` expands to that
+ * connection's ID. Wrappers such as unordered('SMEMBERS s') relax the comparison.
  */
 import { type Comparison, EXACT } from '../support/comparison.ts'
 import type { Argument } from '../support/reply.ts'
@@ -15,7 +14,7 @@ export interface Case {
   readonly run: readonly Step[]
   /** Directives for this case only; set on both servers before it, and restored afterwards. */
   readonly config?: Readonly<Record<string, string>>
-  /** Only this protocol, for cases about the protocol itself (the script sends its own HELLO). */
+  /** Restricts the case to one protocol version, for tests of the protocol itself (the script sends its own HELLO). */
   readonly protocol?: 2 | 3
 }
 
@@ -119,19 +118,22 @@ function escapeAt(line: string, at: number): [text: string, length: number] {
   return [ESCAPES[char] ?? char, 1]
 }
 
-/** A list of words from `first` to `last`: many('m', 0, 3) = ['m0', 'm1', 'm2', 'm3']. */
+/** Numbered strings from `first` to `last`: many('m', 0, 3) = ['m0', 'm1', 'm2', 'm3']. */
 export function many(prefix: string, first: number, last: number): string[] {
   return Array.from({ length: last - first + 1 }, (_, index) => `${prefix}${first + index}`)
 }
 
-/** Like `many`, with each word followed by its number: fields and values; with `flip` scores come first. */
+/**
+ * Like `many`, but follows each string with its number (field, value). With `flip` the number comes first (score,
+ * member).
+ */
 export function manyPairs(prefix: string, first: number, last: number, flip = false): string[] {
   return many(prefix, first, last).flatMap((word, index) =>
     flip ? [String(first + index), word] : [word, String(first + index)],
   )
 }
 
-/** For requests that are answered before a key is looked up: one case for all, as most of the time of a case is its start. */
+/** Merges cases into one, since setup dominates a case's run time. Only for requests that reply before any key lookup. */
 export function inOne(name: string, cases: readonly Case[]): Case {
   return { name, run: cases.flatMap(({ run }) => run) }
 }

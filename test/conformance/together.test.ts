@@ -1,4 +1,7 @@
-/* The conformance scripts of one node, at a replica of the default mesh: with keys of any slots, the replies are those of one Redis. */
+/*
+ * Runs the single-node conformance scripts through a replica of a default (single-primary) mesh. Replies must match a
+ * standalone Redis for keys in any slots.
+ */
 
 import { startDefaultSubject } from '../support/mesh-subject.ts'
 import { conformance } from './runner.ts'
@@ -33,7 +36,10 @@ import { cases as tracking } from './scripts/tracking.ts'
 import { cases as transactions } from './scripts/transactions.ts'
 import { cases as wrongTypes } from './scripts/wrong-types.ts'
 
-/** These cases expect no replica, as their redis-server has none. test/simulation/one-redis.test.ts has WAIT with replicas. */
+/**
+ * These cases assume no replicas, like the reference redis-server. test/simulation/one-redis.test.ts covers WAIT with
+ * replicas.
+ */
 const WITHOUT_REPLICAS = /WAIT (answers at once without|without) replicas/
 
 const FAMILIES = {

@@ -1,4 +1,4 @@
-// Chart cases: the life of a release, while clients write. running.test.ts runs them, so that the image is built only once.
+// Lifecycle scenarios for a Helm release under write load. running.test.ts runs them, so the image is built only once.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -20,9 +20,9 @@ const SERVICE = `${NAME}.prod.svc`
 const AUTHORITY = new Authority()
 const TLS_CLIENT = { ...AUTHORITY.issue(), ca: AUTHORITY.cert, servername: SERVICE }
 
-/** An application with a connection to each pod. It remembers what was confirmed. */
+/** An application with a connection to each pod that tracks its acknowledged writes. */
 class Application {
-  /** Null: the key was removed. */
+  /** A null value means the key was deleted. */
   readonly #confirmed = new Map<string, string | null>()
   readonly #cluster: Cluster
   #count = 0
@@ -74,12 +74,12 @@ class Application {
     return [...errors]
   }
 
-  /** No client gets an error, and afterwards the mesh misses no node. */
+  /** Applies the changes, asserting that no client gets an error and that no node is missing afterwards. */
   async upgrade(changes: object): Promise<void> {
     assert.deepEqual(await this.writeDuring(() => this.#cluster.apply(changes)), [])
   }
 
-  /** An old volume must not bring back what these keys were. */
+  /** Deletes or overwrites all existing keys, to check that a stale volume does not resurrect their old values. */
   async changeOldKeys(): Promise<void> {
     const keys = [...this.#confirmed.keys()]
     const removed = keys.splice(0, keys.length >> 1)
@@ -89,7 +89,7 @@ class Application {
     for (const key of keys) this.#confirmed.set(key, 'changed')
   }
 
-  /** Waits until all pods serve, and the mesh misses no node. */
+  /** Waits until all pods are serving and no node is missing from the mesh. */
   async #settled(): Promise<void> {
     const { pods, secrets } = this.#cluster
     const headers = { authorization: `Bearer ${this.#secrets['http-read-token']}` }
@@ -124,7 +124,7 @@ async function rollingUpdate(application: Application): Promise<void> {
   assert.match(String(await application.call('INFO', 'memory')), /maxmemory_human:384.*allkeys-lru/s)
 }
 
-/** Asks as the ServiceMonitor tells Prometheus to. */
+/** Scrapes metrics the way the ServiceMonitor configures Prometheus to. */
 function scrape({ pods, release, secrets }: Cluster, changes = {}): Promise<number> {
   const [{ authorization, path, scheme, tlsConfig }] = release.ServiceMonitor.spec.endpoints
   const read = ({ key, name }: { key: string; name: string }): string => secrets[name]![key]!
@@ -160,7 +160,7 @@ export const CHART_CASES: Readonly<Record<string, (cluster: Cluster) => Promise<
       const early = cluster.start(2)
       await eventually('the pod is alive', async () => (await early.probe())[0]!, DEADLINE_MS)
       assert.deepEqual(await early.probe(), [true, false], 'alive, but not ready')
-      // The hook lets an upgrade pass while the mesh is down.
+      // The hook allows an upgrade while the mesh is down.
       await cluster.apply({})
     })
     await application.upgrade({ replicas: 4 })
@@ -232,7 +232,7 @@ export const CHART_CASES: Readonly<Record<string, (cluster: Cluster) => Promise<
       serviceMonitor: { enabled: true },
     })
     assert.deepEqual([await scrape(cluster), await scrape(cluster, { headers: {} })], [200, 401])
-    // It begins with the last pod, which is then the oldest node, and so the primary.
+    // The update starts with the last pod, which ends up as the oldest node and therefore the primary.
     await rollingUpdate(application)
     await application.upgrade({ replicas: 3 })
     await cluster.delete()

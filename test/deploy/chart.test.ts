@@ -1,4 +1,5 @@
-// What the Helm chart renders is valid and fits together, its secrets last, and it refuses bad values.
+// Checks that the Helm chart renders valid, consistent manifests, preserves secrets across upgrades, and rejects
+// invalid values.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -19,7 +20,7 @@ import { readText } from '../tidy/source.ts'
 import { helm, NAME, NEEDS_HELM, rendered } from './helm.ts'
 
 const MODELS = { CronJob, Job, NetworkPolicy, PodDisruptionBudget, Secret, Service, StatefulSet }
-/** Each text that begins with `my-` must reach an object. */
+/** Every string starting with `my-` must appear in a rendered object. */
 const EVERYTHING = {
   image: { repository: 'my-image', tag: 'my-tag' },
   imagePullSecrets: [{ name: 'my-login' }],
@@ -44,7 +45,7 @@ type Labels = Readonly<Record<string, string>>
 const selects = (selector: Labels, labels: Labels): boolean =>
   Object.entries(selector).every(([name, value]) => labels[name] === value)
 
-test('the chart has the version of the program', () => {
+test('the chart version matches the application version', () => {
   const { appVersion, version } = parse(readText('examples/deploy/chart/Chart.yaml'))
   assert.deepEqual([appVersion, version], [VERSION, VERSION])
 })
@@ -140,7 +141,7 @@ test('Prometheus and the jobs get only the secrets that they need', NEEDS_HELM, 
   }
 })
 
-test('values reach the objects, and the variables are valid directives', NEEDS_HELM, async () => {
+test('values appear in the rendered objects, and environment variables are valid directives', NEEDS_HELM, async () => {
   const release = await rendered(EVERYTHING)
   const textsOf = (value: object) => new Set(JSON.stringify(value).match(/my-\w+/g))
   assert.deepEqual(textsOf(release), textsOf(EVERYTHING))
@@ -165,7 +166,7 @@ test(
     assert.equal(new Set(generated.flatMap(({ data }) => Object.values(data))).size, 10)
     assert.ok(generated.every(({ immutable }) => immutable))
     let installed = secretsOf(release)
-    // As much of an API server as Helm asks for.
+    // A minimal fake API server, just enough for Helm.
     const objects = Object.values(release)
     const resources = objects.map(({ kind }) => ({ kind, name: `${kind.toLowerCase()}s`, namespaced: true }))
     const groups = objects
@@ -197,7 +198,7 @@ test(
     ]
     assert.deepEqual(secretsOf(await rendered({}, ...flags, server)), installed)
 
-    // The chart of 0.1.0 made one immutable secret with these keys.
+    // Chart 0.1.0 created a single immutable secret with these keys.
     const keys = ['mesh-secret', 'requirepass', 'http-token', 'http-read-token']
     installed = [{ ...release.Secret, data: Object.fromEntries(keys.map((key) => [key, btoa(key)])) }]
     const upgraded = await rendered({}, ...flags, server)

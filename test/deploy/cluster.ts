@@ -1,6 +1,7 @@
 /*
- * Cluster: does with the rendered chart what Helm, the controllers and the kubelet would do. A new pod gets the address that
- * has been free the longest, often that of another pod. DNS follows at once, and minReadySeconds is not waited for.
+ * Emulates Helm, the Kubernetes controllers and the kubelet for the rendered chart. A new pod gets the address that has
+ * been free the longest, often one previously used by another pod. DNS updates immediately, and minReadySeconds is
+ * ignored.
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
@@ -20,12 +21,12 @@ export const DEADLINE_MS = 90_000
 
 export class Cluster {
   readonly containers: Container[] = []
-  /** By their ordinal. */
+  /** Keyed by pod ordinal. */
   readonly pods = new Map<number, Container>()
   readonly secrets: Record<string, Record<string, string>> = {}
-  /** The folder of each claim. */
+  /** Backing directory of each persistent volume claim. */
   readonly claims: Record<string, string> = {}
-  /** Without any, pods have no label for their zone. */
+  /** If empty, pods have no zone label. */
   zones: readonly string[] = []
   release: Release = {}
   #values = {}
@@ -62,7 +63,7 @@ export class Cluster {
     }
   }
 
-  /** Deletes these pods at once. */
+  /** Deletes these pods concurrently. */
   async delete(ordinals = [...this.pods.keys()], how: 'stop' | 'kill' = 'stop'): Promise<void> {
     const { lifecycle } = this.release.StatefulSet.spec.template.spec.containers[0]
     const end = async (ordinal: number): Promise<void> => {
@@ -97,7 +98,7 @@ export class Cluster {
     return pod
   }
 
-  /** Starts all missing pods at once, and waits until all are ready. */
+  /** Starts all missing pods concurrently and waits until all are ready. */
   async reconcile(): Promise<void> {
     for (let ordinal = 0; ordinal < this.release.StatefulSet.spec.replicas; ordinal++)
       if (!this.pods.has(ordinal)) this.start(ordinal)
@@ -119,7 +120,7 @@ export class Cluster {
     const lines = [...this.pods].map(
       ([at, { place }]) => `${place.host} ${NAME}-${at}.${serviceName} ${NAME}\n`,
     )
-    // A reader never finds the file empty.
+    // Overwrite in place, so readers never see an empty file.
     writeFileSync(this.#hostsFile, lines.join('').padEnd(1024), { flag: 'r+' })
   }
 

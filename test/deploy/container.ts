@@ -1,7 +1,7 @@
 /*
- * Container: runs a command as a container engine would: as process 1 of its own namespaces, as the user of the image, with
- * only the given environment, and with volumes, DNS names and a memory limit that the test chooses. The limit is only a file
- * here; test/bench/container-limit.ts lets the kernel enforce it.
+ * Runs a command as a container engine would: as PID 1 in its own namespaces, as the image's user, with only the given
+ * environment, and with test-defined volumes, DNS names and memory limit. The limit is only a fake cgroup file here;
+ * test/bench/container-limit.ts tests a kernel-enforced one.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -24,7 +24,7 @@ import type { Place } from '../support/mesh-processes.ts'
 import { ROOT, readText } from '../tidy/source.ts'
 import { instruction, type NodeSpec, type Probe } from './deployments.ts'
 
-/** Runs the steps of the Dockerfile in `image`. The steps that download packages use those of the repository instead. */
+/** Runs the Dockerfile's steps in `image`. Steps that would download packages use the repository's packages instead. */
 export function buildImage(image: string): void {
   const cwd = join(image, 'build')
   const run = (command: string) => execFileSync('sh', ['-c', command], { cwd, stdio: 'pipe' })
@@ -51,7 +51,7 @@ export function buildImage(image: string): void {
 
 const [USER, GROUP] = instruction('USER').split(':').map(Number) as [number, number]
 
-/** A new folder of the image's user. */
+/** Creates a directory owned by the image's user. */
 export function volumeIn(image: string, files: NodeSpec['files'] = {}): string {
   const folder = mkdtempSync(join(image, 'volume-'))
   chownSync(folder, USER, GROUP)
@@ -73,7 +73,7 @@ export function get(
   })
 }
 
-/** Makes a read-only root. Node.js and the packages are mounted, because they may lie where only root can read. */
+/** Builds a read-only root. Node.js and the packages are bind-mounted, because their paths may be readable only by root. */
 const MOUNTS = `
   mount -t tmpfs -o mode=755 root root; cp -r etc root; mkdir -p root/sys/fs/cgroup/memory
   echo "$3" | tee root/sys/fs/cgroup/memory.max > root/sys/fs/cgroup/memory/memory.limit_in_bytes
@@ -133,7 +133,7 @@ export class Container {
     }).result()
   }
 
-  /** The output of a command that ends by itself. Throws it if the command has failed. */
+  /** Waits for the command to exit and returns its output. Throws, including the output, on a nonzero exit code. */
   async result(): Promise<string> {
     await this.#closed
     if (this.#child.exitCode !== 0) throw new Error(`exit code ${this.#child.exitCode}: ${this.output}`)

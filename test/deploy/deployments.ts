@@ -1,6 +1,6 @@
 /*
- * Deployments: reads the files in examples/deploy, and says for each node what the platform would run: command, environment,
- * DNS names, memory limit, probes and stop signal.
+ * Parses the files in examples/deploy into a spec of what each platform would run per node: command, environment, DNS
+ * names, memory limit, probes and stop signal.
  */
 import assert from 'node:assert/strict'
 import { parse } from 'yaml'
@@ -28,13 +28,13 @@ export interface NodeSpec {
   readonly probes: readonly Probe[]
   readonly stopSignal: string
   readonly graceSeconds: number
-  /** Folders of this machine, by their path in the container. */
+  /** Maps container paths to host directories. */
   readonly mounts?: Readonly<Record<string, string>>
   /** Files in the working directory. */
   readonly files?: Readonly<Record<string, string>>
 }
 
-/** `hasOptions`: with the lines for TLS and for a disk. */
+/** `hasOptions` enables the commented-out TLS and persistence lines. */
 export type Deployment = (index: number, address: string, hasOptions?: boolean) => NodeSpec
 
 const read = (name: string, hasOptions = false): string =>
@@ -42,13 +42,13 @@ const read = (name: string, hasOptions = false): string =>
 export const bytesOf = (size: string): number => Number.parseInt(size, 10) * 2 ** (/g/i.test(size) ? 30 : 20)
 const variableOf = (text: string): Record<string, string> => Object.fromEntries([text.split(/=(.*)/)])
 
-/** What follows this word at the start of a line: an instruction, or the value of a key. */
+/** Returns the rest of the line that starts with `keyword`: an instruction's arguments or a key's value. */
 function after(file: string, word: string, hasOptions = false): string {
   const found = new RegExp(`^${word}[ =]+(.*)$`, 'm').exec(read(file, hasOptions).replaceAll('\\\n', ''))
   return found?.[1] ?? assert.fail(`${file} has no ${word}`)
 }
 
-/** The platform puts these secrets into `folder`. Here they lie in the working directory. */
+/** The platform mounts these secrets in `directory`. In tests they are in the working directory. */
 function withSecrets(spec: NodeSpec, folder: string, names: readonly string[]): NodeSpec {
   const variables = Object.entries(spec.environment).map(([name, value]) => [
     name,
@@ -59,13 +59,13 @@ function withSecrets(spec: NodeSpec, folder: string, names: readonly string[]): 
   return { ...spec, environment: Object.fromEntries(variables), files: { ...spec.files, ...SECRET_FILES } }
 }
 
-/** The command that a comment in the file shows. */
+/** Extracts the backup command from a comment in the file. */
 export const backupCommand = (file: string): string[] =>
   /A backup.*(hypercache export [^,"\n]+)/.exec(read(file))![1]!.split(' ')
 
 export const instruction = (name: string): string => after('Dockerfile', name)
 
-/** The image alone. `args` replace its CMD. */
+/** Runs the bare image. `args` replaces its CMD. */
 export function dockerRun(
   environment: NodeSpec['environment'],
   args: readonly string[] = JSON.parse(instruction('CMD')),
@@ -93,7 +93,7 @@ export const compose: Deployment = (index, _address, hasOptions) => {
   }
 }
 
-/** The configuration file is the one that the documents show. */
+/** Uses the configuration file shown in the docs. */
 export const systemd: Deployment = (index, _address, hasOptions) => {
   const setting = (name: string): string => after('hypercache.service', name)
   const dnsName = `cache-${index + 1}`
@@ -148,7 +148,7 @@ export const fly: Deployment = (index, address, hasOptions) => {
   }
 }
 
-/** As the documents describe it. Instance 3 is the successor of instance 0. */
+/** The Render setup described in the docs. Instance 3 replaces instance 0. */
 export const render: Deployment = (index, address) => ({
   ...dockerRun({
     ...compose(0, address).environment,

@@ -1,4 +1,4 @@
-// Helm: renders the chart in examples/deploy.
+// Renders the Helm chart in examples/deploy.
 
 import { execFile, spawnSync } from 'node:child_process'
 import { promisify } from 'node:util'
@@ -8,7 +8,7 @@ import { ROOT } from '../tidy/source.ts'
 export const NEEDS_HELM = {
   skip: spawnSync('helm', ['version']).error !== undefined && 'SKIPPED: helm is not installed',
 }
-/** The names of the objects begin with this. */
+/** Name prefix of all rendered objects. */
 export const NAME = 'shop-hypercache'
 
 export async function helm(words: readonly string[], values: object): Promise<string> {
@@ -22,7 +22,7 @@ export async function helm(words: readonly string[], values: object): Promise<st
   return (await running).stdout
 }
 
-/** The objects by their kind and the end of their name, such as `Service-peers`. */
+/** Returns the rendered objects, keyed by kind and name suffix, such as `Service-peers`. */
 export async function rendered(values: object, ...flags: string[]) {
   const objects = parseAllDocuments(await helm(['template', 'shop', ...flags], values)).map((one) =>
     one.toJS(),

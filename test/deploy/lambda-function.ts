@@ -1,4 +1,4 @@
-// A function as docs/run/deploy.md describes it for AWS Lambda: each way to the mesh is opened once, outside the handler.
+// The AWS Lambda function described in docs/run/deploy.md. Each kind of client is created once, outside the handler.
 
 import { Redis as Upstash } from '@upstash/redis'
 import { Redis } from 'ioredis'
@@ -17,7 +17,7 @@ const node = await startNode({
 })
 const edge = new Redis(node.url)
 
-/** Counts up, so that a write that is lost or repeated shows. */
+/** Increments counters, so lost or duplicated writes are detectable. */
 export async function handler(): Promise<unknown[]> {
   return Promise.all([rest.incr('rest'), ioredis.incr('ioredis'), sdk.incr('sdk'), edge.incr('edge')])
 }

@@ -1,4 +1,5 @@
-// The note on AWS Lambda, with a process for the function and SIGSTOP for the freeze between two calls.
+// Verifies the AWS Lambda guidance. A child process stands in for the function, and SIGSTOP simulates the freeze
+// between invocations.
 
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
@@ -11,7 +12,7 @@ import { SECRETS } from './deployments.ts'
 
 const { CACHE_PASSWORD: password, MESH_SECRET } = SECRETS
 
-test('a function loses its connections while it is frozen, and its next call succeeds', {
+test('a function loses its connections while frozen, and its next invocation succeeds', {
   timeout: 120_000,
 }, async (context) => {
   await using mesh = await startMesh({ meshSecret: MESH_SECRET, requirepass: password })

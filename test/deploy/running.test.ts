@@ -1,4 +1,5 @@
-// The commands in examples/deploy run from the packed file, each node in namespaces of its own, with their probes and signals.
+// Runs the commands in examples/deploy from the package tarball, including their probes and signals. Each node gets its
+// own Linux namespaces.
 
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -34,7 +35,7 @@ const PASSWORD = { HYPERCACHE_REQUIREPASS: SECRETS.CACHE_PASSWORD }
 const { cert, key } = new Authority().issue({ hosts: ['cache.test'] })
 const TLS_FILES = { 'tls.crt': cert, 'tls.key': key }
 
-/** Starts containers on four machines of the network, and keeps their DNS names. */
+/** Starts containers on four hosts of the test network and maintains their DNS names. */
 class Platform {
   readonly containers: Container[] = []
   readonly #image: string
@@ -97,7 +98,7 @@ async function ready(node: Container): Promise<Container> {
   return node
 }
 
-/** The nodes are one cache, and the first one stops in good order. */
+/** Checks that the nodes act as one cache and that the first node shuts down gracefully. */
 async function servesAndStops(nodes: readonly Container[], maxmemoryMb: number): Promise<void> {
   for (const node of nodes) {
     await ready(node)
@@ -133,7 +134,7 @@ async function servesAndStops(nodes: readonly Container[], maxmemoryMb: number):
   assert.equal(await call(nodes[1]!, 'MGET', ...KEYS), KEYS.join())
 }
 
-/** With the lines for TLS and a disk. */
+/** Starts three nodes with the TLS and persistence settings enabled. */
 const three = (platform: Platform, deployment: Deployment) =>
   [0, 1, 2].map((i) => platform.start(deployment, i, true))
 
@@ -175,7 +176,7 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
   async 'three machines with the systemd unit form a mesh'(platform) {
     const nodes = three(platform, systemd)
     await servesAndStops(nodes, 384)
-    // The shell of an operator has none of the unit's variables.
+    // An operator's shell has none of the systemd unit's environment variables.
     const shell = {
       environment: {},
       mounts: { '/etc/hypercache': platform.volume(SECRET_FILES), '/root': platform.volume() },
@@ -199,7 +200,7 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
   },
 }
 
-test('the examples for deployment work as written', { timeout: 600_000, concurrency: 3 }, async (context) => {
+test('the deployment examples work as written', { timeout: 600_000, concurrency: 3 }, async (context) => {
   const podCount = POD_ADDRESSES * Object.keys(CHART_CASES).length
   const network = namespacesFor(context, podCount + MACHINES * Object.keys(CASES).length)
   if (network === undefined) return

@@ -1,4 +1,4 @@
-// The files in examples/deploy pass the validators of their tools, and agree with the program.
+// Checks that the files in examples/deploy pass their tools' validators and are consistent with the application.
 
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -20,7 +20,7 @@ for (const [program, ...argv] of [
   })
 }
 
-test('each deployment takes its five secrets from files, and its lines for TLS and a disk are valid directives', () => {
+test('each deployment reads its five secrets from files, and its TLS and persistence settings are valid directives', () => {
   for (const deployment of [compose, systemd]) {
     const { environment } = deployment(0, '10.0.0.1', true)
     const { config, errors, notices } = loadConfig({
@@ -45,7 +45,7 @@ test('each deployment takes its five secrets from files, and its lines for TLS a
   }
 })
 
-test('the image and the unit tune the allocator as hypercache mesh does', () => {
+test('the container image and systemd unit tune the allocator like hypercache mesh', () => {
   for (const deployment of [compose, systemd])
     assert.equal(deployment(0, '').environment.GLIBC_TUNABLES, GLIBC_TUNABLES)
 })

@@ -1,4 +1,7 @@
-/* Consumer project: a user's project with the package installed and the files of consumer/ in it. For tests and the bench. */
+/*
+ * Creates a user project with the package installed and the files from consumer/ copied in. Used by tests and
+ * benchmarks.
+ */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { cpSync } from 'node:fs'
@@ -10,7 +13,7 @@ export const VITEST = ['node_modules/vitest/vitest.mjs', 'run', '--no-color', '-
 export function consumerProject(packed: Packed) {
   const folder = packed.install(['ioredis', 'vitest', 'typescript', '@types/node'])
   cpSync(new URL('consumer', import.meta.url), folder, { recursive: true })
-  /** Returns all that the program prints. It must end by itself, with exit code 0. */
+  /** Runs a program to completion, asserts exit code 0, and returns its stdout and stderr. */
   const run = (words: readonly string[], program = process.execPath): string => {
     const { status, stderr, stdout } = spawnSync(program, words, {
       cwd: folder,

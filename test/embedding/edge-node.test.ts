@@ -1,4 +1,4 @@
-// A node without data in the process of another program, as a serverless function starts it, and its management routes.
+// Tests an edge node embedded in an application, such as a serverless function, and its management routes.
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { type EmbeddedNode, startMesh, startNode } from '../../src/index.ts'

@@ -1,4 +1,6 @@
-/* startNode and startMesh under node:test: real nodes in the process of the test. */
+/*
+ * Tests startNode and startMesh under node:test, with real nodes in the test process.
+ */
 import assert from 'node:assert/strict'
 import dns from 'node:dns/promises'
 import { syncBuiltinESMExports } from 'node:module'
@@ -46,12 +48,12 @@ test('options are directives, the environment is not read, and the log goes to t
   assert.ok(messages.includes('ready to accept connections'))
 })
 
-test('the camel case of each directive leads back to it', () => {
+test('the camelCase name of each directive maps back to it', () => {
   for (const { name } of meaningfulDirectives)
     assert.deepEqual(flagsOf({ [aboutOptions(`--${name}`)]: 1 }), [`--${name}=1`])
 })
 
-test('a start that cannot succeed says why', async () => {
+test('a failed start reports the reason', async () => {
   await assert.rejects(
     startNode({ maxmemoryPolicie: 1, hz: 'x' } as never),
     /maxmemoryPolicie: unknown option \(did you mean 'maxmemoryPolicy'\?\); hz: /,
@@ -73,7 +75,7 @@ test('a start that cannot succeed says why', async () => {
     })
 })
 
-test('bind and seeds take a host name, also one whose first address is ::1', async (t) => {
+test('bind and seeds accept a hostname, even one that resolves to ::1 first', async (t) => {
   const { lookup } = dns
   const both = [
     { address: '::1', family: 6 },
@@ -110,7 +112,7 @@ test('twenty nodes side by side share no keys, scripts, settings or statistics',
   }
 })
 
-test('SHUTDOWN ends the node and not the process', async (t) => {
+test('SHUTDOWN stops the node but not the process', async (t) => {
   const exit = t.mock.method(process, 'exit', () => {})
   await using node = await startNode()
   await assert.rejects(request(node, 'SHUTDOWN'))
@@ -119,7 +121,7 @@ test('SHUTDOWN ends the node and not the process', async (t) => {
   assert.equal(exit.mock.callCount(), 0)
 })
 
-test('kill ends a node that is closing in the middle of an endless script', async () => {
+test('kill stops a node that is closing during a runaway script', async () => {
   const node = await startNode({ busyReplyThreshold: 10 })
   const client = await connect({ ...node, deadlineMs: 0 })
   const ended = assert.rejects(client.call('EVAL', "redis.call('SET', 'a', 1) while true do end", 0))
@@ -146,13 +148,13 @@ test('nodes that close hand over the only copies of their keys', async () => {
   await readAll(node)
 })
 
-test('closing a mesh also ends a node that is still being added', async () => {
+test('closing a mesh also stops a node that is still being added', async () => {
   const mesh = await startMesh({ nodes: 1 })
   await Promise.all([assert.rejects(mesh.add(), /closed/), mesh.close()])
   await assert.rejects(mesh.add(), /closed/)
 })
 
-test('a mesh answers without an error after its host has blocked the event loop', async () => {
+test('a mesh replies without errors after the host application blocks the event loop', async () => {
   await using mesh = await startMesh()
   const client = await connect({ ...mesh.nodes[0], deadlineMs: 0 })
   const underWay = client.pipeline(KEYS.map((key) => ['SET', key, key]))
@@ -163,7 +165,7 @@ test('a mesh answers without an error after its host has blocked the event loop'
   await writeAll(mesh.nodes[2])
 })
 
-test('a client of a replica waits for its script longer than the deadline of a forwarded request', async () => {
+test('a script sent through a replica may run past the forwarding deadline', async () => {
   await using mesh = await startMesh()
   await assertLongScriptIsAwaited(mesh.nodes)
 })

@@ -1,4 +1,7 @@
-/* A failed assertion stops its node, wherever the event loop has entered it. The host and the other nodes go on. */
+/*
+ * Checks that a failed assertion stops its node from every event loop entry point, while the host application and other
+ * nodes keep running.
+ */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -64,7 +67,7 @@ for (const [where, prototype, method, trigger] of ENTRIES) {
   })
 }
 
-test('any other exception in a forwarded request ends no node', async (t) => {
+test('other exceptions in a forwarded request do not stop any node', async (t) => {
   const mesh = await startMesh({ nodes: 3, placement: 'together' })
   t.after(() => mesh.close())
   t.mock.method(Router.prototype, 'onUnchanged', () => assert.fail('The test wants this.'), { times: 1 })
@@ -72,7 +75,7 @@ test('any other exception in a forwarded request ends no node', async (t) => {
   assert.deepEqual([await call(mesh.nodes[1]!, 'DEL', 'key'), mesh.urls.length], ['0', 3])
 })
 
-test('a process whose assertion fails logs the rule and its state, and exits with code 70', () => {
+test('on assertion failure, the process logs the invariant and its state, and exits with code 70', () => {
   const source = (path: string): string => JSON.stringify(new URL(`../../src/${path}`, import.meta.url).href)
   const program = `
     const { Claims } = await import(${source('replication/ownership/claims.ts')})

@@ -1,4 +1,6 @@
-/* A script that a client of a replica sends, and that runs longer than the deadline of a forwarded request. */
+/*
+ * Checks that a script sent through a replica can run longer than the forwarded request timeout.
+ */
 import assert from 'node:assert/strict'
 import { connect } from '../../resp/index.ts'
 import type { EmbeddedNode } from '../../src/index.ts'
@@ -11,7 +13,7 @@ export async function assertLongScriptIsAwaited(nodes: readonly EmbeddedNode[]):
   let hasEnded = false
   const script = caller.pipeline([['EVAL', untilBusyReplies(1), '0']]).catch(String)
   void script.then(() => (hasEnded = true))
-  // The first -BUSY comes after 5 s, and ends the script. A script that has failed causes none.
+  // The first -BUSY arrives after 5 s and ends the script. If the script has failed, none ever arrives.
   while (!hasEnded && !String(await other.pipeline([['GET', 'k']])).includes('BUSY'));
   assert.deepEqual(await script, [null])
   await Promise.all([caller.close(), other.close()])

@@ -1,4 +1,6 @@
-/* The package as users install it: its files, its types, and programs and test suites that import it. */
+/*
+ * Tests the installed package: its files, its type declarations, and applications and test suites that import it.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -28,12 +30,12 @@ test('the package has few files, no sources, no native code, no bytecode and no 
   assert.deepEqual(Object.keys(packages), ['', 'node_modules/hypercache-mesh'])
 })
 
-test('the licence of each bundled package goes along', () => {
+test('includes the license of every bundled package', () => {
   const licences = readFileSync(installed('dist/LICENSES.txt'), 'utf8')
   for (const name of BUNDLED_PACKAGES) assert.ok(licences.includes(`== ${name} `), name)
 })
 
-test('the bill of materials names each bundled package with the version of the lock file', () => {
+test('the SBOM lists every bundled package at its lockfile version', () => {
   const { components } = JSON.parse(readFileSync(installed('dist/bom.cdx.json'), 'utf8'))
   const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'))
   const listed = components.map(({ purl }: { purl: string }) => decodeURIComponent(purl))
@@ -41,22 +43,22 @@ test('the bill of materials names each bundled package with the version of the l
     assert.ok(listed.includes(`pkg:npm/${name}@${packages[`node_modules/${name}`].version}`), name)
 })
 
-test('the program has both its names', () => {
+test('the executable is installed under both names', () => {
   for (const name of ['hypercache', 'hypercache-mesh'])
     assert.match(run(['start', '--version'], join(folder, 'node_modules/.bin', name)), /^hypercache \d/)
 })
 
-test('the types serve ES modules and CommonJS, and refuse wrong options', () => {
+test('type declarations work for ES modules and CommonJS, and reject invalid options', () => {
   const tsc = ['node_modules/typescript/bin/tsc', '--noEmit', '--strict', '--noUncheckedIndexedAccess']
   run([...tsc, '--module', 'node16', 'types.cts'])
   run([...tsc, '--module', 'nodenext', '--skipLibCheck', 'meshes.test.ts', 'fake-timers.test.ts'])
 })
 
-test('closed nodes and failed starts leave no timer, socket, thread, memory or output, and the process as it was', () => {
+test('closed nodes and failed starts leave no timers, sockets, threads, memory, output or changes to the process', () => {
   assert.equal(run(['--expose-gc', 'no-trace.mjs']), '4 nodes left no trace')
 })
 
-test('vitest runs many tests with a mesh each, two with fake timers, and the one in the documents', () => {
+test('vitest runs the mesh-per-test suite, the fake timer tests and the documentation example', () => {
   const blocks = blocksOf(readFileSync(join(ROOT, 'docs/use/embedding.md'), 'utf8'))
   writeFileSync(join(folder, 'page.test.ts'), blocks.find(({ notes }) => notes[1] === 'vitest')!.text)
   assert.match(run(VITEST), new RegExp(`Tests +${sized(12, 50) + 3} passed`))
@@ -67,7 +69,7 @@ test('require starts a node', () => {
   assert.match(run(['-e', code]), /^redis:\/\/127\.0\.0\.1:\d+$/)
 })
 
-test('the examples of the replaceable parts fit the types of the package, and run with it', () => {
+test('the pluggable component examples type-check and run against the package', () => {
   const names = PART_EXAMPLES.map((name) => {
     const text = readFileSync(join(ROOT, 'examples', name), 'utf8')
       .replace("'../src/index.ts'", "'hypercache-mesh'")
@@ -85,7 +87,7 @@ test('require loads the membership library too', () => {
   assert.match(run(['-e', code]), /^127\.0\.0\.1:\d+$/)
 })
 
-test('a program can bundle the client, as CommonJS or as an ES module', () => {
+test('an application can bundle the client as CommonJS or as an ES module', () => {
   const contents = "import { createClient } from 'hypercache-mesh/client'; console.log(typeof createClient)"
   for (const format of ['cjs', 'esm'] as const) {
     const outfile = join(folder, `bundled.${format === 'cjs' ? 'cjs' : 'mjs'}`)
@@ -94,13 +96,13 @@ test('a program can bundle the client, as CommonJS or as an ES module', () => {
   }
 })
 
-test('TypeScript 5 finds the types of the client and of gossip also where it does not read the field exports', () => {
+test('TypeScript 5 resolves the client and gossip types even when it ignores the exports field', () => {
   const { exports, typesVersions } = JSON.parse(readFileSync(installed('package.json'), 'utf8'))
   for (const name of ['client', 'gossip'])
     assert.deepEqual(typesVersions['*'][name], [exports[`./${name}`].types])
 })
 
-test('a program that only uses the client does not load the node', (t) => {
+test('an application that only uses the client does not load the node', (t) => {
   renameSync(installed('dist/src/process'), installed('hidden'))
   t.after(() => renameSync(installed('hidden'), installed('dist/src/process')))
   for (const load of ['import', 'require']) {

@@ -1,4 +1,6 @@
-/* Embedded nodes over a transport of the program. examples/own-transport.ts is the plain case. */
+/*
+ * Tests embedded nodes over a custom, application-provided transport. examples/own-transport.ts covers the basic case.
+ */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -55,7 +57,7 @@ test('peers wait for a long script, although no thread can notify them', async (
   await assertLongScriptIsAwaited(mesh.nodes)
 })
 
-test('a mesh with an edge node runs without a bus port, outlives a transport that throws, and leaves no stream open', async () => {
+test('a mesh with an edge node runs without a bus port, survives a throwing transport, and leaks no streams', async () => {
   const transport = new Network()
   const lines: string[] = []
   const mesh = await startMesh({
@@ -99,7 +101,7 @@ test('a mesh with an edge node runs without a bus port, outlives a transport tha
   await eventually('all streams are destroyed', () => transport.streams.every(({ destroyed }) => destroyed))
 })
 
-test('without a secret, a node refuses a peer of another machine over a transport too', async () => {
+test('without a secret, a node also refuses remote peers over a custom transport', async () => {
   const transport = new Network()
   const lines: string[] = []
   await using node = await startNode({ transport, log: (line) => lines.push(line) })
@@ -109,7 +111,7 @@ test('without a secret, a node refuses a peer of another machine over a transpor
   await eventually('it is logged', () => lines.some((line) => line.includes('192.0.2.1 tried to join')))
 })
 
-test('a transport that is wrong, or cannot open, fails the start', async () => {
+test('startup fails if the transport is invalid or cannot be opened', async () => {
   await assert.rejects(
     startNode({ transport: {} as never }),
     /transport: argument must have the function open/,
@@ -121,7 +123,7 @@ test('a transport that is wrong, or cannot open, fails the start', async () => {
   )
 })
 
-test('a link waits while its stream takes no bytes', async () => {
+test('a link respects stream backpressure', async () => {
   const stream = new PassThrough()
   const endpoint = {
     connect: () => Duplex.from({ readable: new PassThrough(), writable: stream }),

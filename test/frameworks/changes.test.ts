@@ -35,7 +35,7 @@ function notDone(program: Program, jobs: readonly string[]): string[] {
   return jobs.filter((job) => !done.has(job))
 }
 
-/** Without `jobs`, it waits for all confirmed jobs, including those that are reported meanwhile. */
+/** By default, waits for all acknowledged jobs, including those reported while waiting. */
 async function untilDone(program: Program, jobs = () => program.reported('confirmed')): Promise<void> {
   await eventually(
     () => `lost jobs: ${notDone(program, jobs())}\n${program.output}`,
@@ -65,11 +65,11 @@ async function killWorkerNode(
   otherNode: MeshMember,
 ): Promise<string[]> {
   const confirmed = program.reported('confirmed')
-  // A job that an earlier kill has lost must not pass as in flight.
+  // A job lost in an earlier kill must not be mistaken for an in-flight job.
   const earlier = [...confirmed]
   await untilDone(program, () => earlier)
   await workerNode.kill()
-  // Once the producer has gone on, it has also reported every job that the worker could pop.
+  // Once the producer has made progress, it has also reported every job the worker could have popped.
   const goal = confirmed.length + JOBS_AFTER_KILL
   await eventually(
     () => program.output,
@@ -85,7 +85,7 @@ async function killWorkerNode(
 for (const queues of QUEUES) {
   const { framework } = queues
   test(
-    `while each node is killed in turn, ${framework.title} loses at most the jobs in flight at the node of its worker`,
+    `while each node is killed in turn, ${framework.title} loses at most the jobs in flight on its worker's node`,
     { skip: absenceOf(framework) },
     (t) =>
       withMesh(3, [], async (mesh) => {
@@ -111,7 +111,7 @@ for (const queues of QUEUES) {
   )
 }
 
-test('under Celery two new nodes stand by, and no task fails', { skip: absenceOf(CELERY) }, (t) =>
+test('with Celery running, two new nodes join as standbys and no task fails', { skip: absenceOf(CELERY) }, (t) =>
   withMesh(3, ['--spread-after', '2'], async (mesh) => {
     const program = new Program(CELERY, mesh.at(1), mesh.at(2), 'produce')
     t.after(() => program.kill())

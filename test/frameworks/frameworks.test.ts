@@ -1,7 +1,7 @@
 /*
- * Runs frameworks of other languages on fresh meshes with default settings, and compares the outcomes with the second table of
- * docs/use/libraries.md. The entry is a replica or a standby; with `--thorough` it is each node in turn.
- * `HYPERCACHE_SUBJECT=redis` puts redis-server in the place of the single node.
+ * Runs frameworks written in other languages against new meshes with default settings, and compares the results with
+ * the second table in docs/use/libraries.md. They connect to a replica or standby, or with `--thorough` to each node in
+ * turn. `HYPERCACHE_SUBJECT=redis` substitutes redis-server for the single node.
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'

@@ -1,7 +1,7 @@
 /*
- * Frameworks: programs in Python, Ruby and PHP that use a framework with its default settings and key names.
+ * Runs Python, Ruby and PHP programs that each use a framework with its default settings and key names.
  *
- * `HYPERCACHE_PYTHON` names a Python with redis-py, Celery, RQ and Django. .ci/run installs all of them.
+ * `HYPERCACHE_PYTHON` selects a Python interpreter with redis-py, Celery, RQ and Django. .ci/run installs all of them.
  */
 import { type ChildProcessWithoutNullStreams, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -42,17 +42,17 @@ export const FRAMEWORKS: readonly Framework[] = [
   { title: 'phpredis', command: 'php', file: 'with_phpredis.php', probe: ['--ri', 'redis'] },
 ]
 
-/** The reason to skip its tests, or false. */
+/** Returns the reason to skip the framework's tests, or false if it is installed. */
 export function absenceOf({ command, probe, title }: Framework): string | false {
   return spawnSync(command, probe).status !== 0 && `${title} is not installed`
 }
 
-/** One run. Its first party connects to `entry`, and a worker or second client to `other`. */
+/** A running test program. Its main client connects to `entry`, and its worker or second client to `other`. */
 export class Program {
   output = ''
   readonly #child: ChildProcessWithoutNullStreams
   readonly #closed: Promise<unknown>
-  /** By the word before the colon: the rest of such lines. */
+  /** Messages from `label: message` output lines, grouped by label. */
   readonly #reported = new Map<string, string[]>()
 
   constructor({ command, file }: Framework, entry: Address, other: Address, ...words: string[]) {
@@ -74,7 +74,7 @@ export class Program {
     return this.#reported.get(word)!
   }
 
-  /** A producer adds no more jobs, and its worker goes on. */
+  /** Stops the producer from adding jobs. The worker keeps running. */
   stopProducing(): void {
     this.#child.stdin.write('\n')
   }

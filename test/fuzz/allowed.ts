@@ -1,7 +1,7 @@
 /*
- * Allowed differences: intended differences from redis-server, each with its reason. The goal is an empty list.
+ * Intentional differences from redis-server that the fuzzer tolerates, each with a reason. The goal is an empty list.
  *
- * An entry names a command and the form of both replies, never a whole group of commands.
+ * An entry matches a specific command and the shape of both replies, never a whole group of commands.
  */
 import { type Argument, type Reply, show } from '../support/reply.ts'
 

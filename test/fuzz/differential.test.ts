@@ -22,7 +22,7 @@ for (const [oracle, share] of Object.entries(SHARES) as [ServerKind, number][]) 
   test(`random command sequences get exactly the same replies as from ${oracle}`, options, () =>
     compare(oracle, startSubject, SEQUENCES * share),
   )
-  test(`a replica of the default mesh also replies to them as ${oracle} does`, options, () =>
+  test(`random command sequences sent to a replica of the default mesh also match ${oracle}`, options, () =>
     compare(oracle, startDefaultSubject, Math.ceil((SEQUENCES * share) / sized(6, 1))),
   )
 }

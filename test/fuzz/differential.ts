@@ -1,10 +1,9 @@
 /*
- * Differential fuzzer: sends the same random commands to a real Redis and to this server, and compares every reply,
- * then all stored data (table B-3).
+ * Differential fuzzer: sends the same random commands to a real Redis and to this server, then compares every reply and
+ * all stored data.
  *
- * A sequence comes from its own seed and starts with empty servers, so it can be run alone. Many sequences are sent
- * in one write. A sequence with a difference is run again alone and shortened, command by command, as long as the
- * difference remains.
+ * Each sequence has its own seed and starts with empty servers, so it can be reproduced in isolation. Many sequences
+ * are sent in one write. A failing sequence is rerun alone and shrunk for as long as the difference persists.
  */
 
 import { type Comparison, difference, EXACT } from '../support/comparison.ts'
@@ -33,14 +32,17 @@ const COMMANDS_MIN = 20
 const COMMANDS_MAX = 60
 const MUTATION_CHANCE = 0.03
 const STREAMS_CHANCE = 0.15
-/** A server does not read the clock for each command. */
+/** Servers cache the time rather than reading the clock for every command. */
 const CACHED_TIME_MS = 100
-/** The newer servers have changed the errors of older commands, and ours are those of Redis 7.0. */
+/**
+ * The only commands mutated against newer servers. Those servers changed the errors of older commands, while ours match
+ * Redis 7.0.
+ */
 const NEWER_COMMANDS = /^HP?EXPIRE|^HGETEX|^HSETEX|^DEL.|^MSETEX|^XDELEX|^XACKDEL/
 
 /**
- * Set on both servers: encoding limits low enough for short sequences to exceed them, and a high `hz`, because
- * redis-server checks timeouts only in its cycle.
+ * Set on both servers: encoding limits low enough for short sequences to exceed, and a high `hz`, because redis-server
+ * checks timeouts only periodically.
  */
 export const DIRECTIVES: readonly (readonly [name: string, value: string])[] = [
   ['hz', '500'],
@@ -56,8 +58,8 @@ export const DIRECTIVES: readonly (readonly [name: string, value: string])[] = [
 ]
 
 /**
- * SORT of redis-server fails if an earlier command, of any client, left ERANGE in errno: it does not clear it before
- * strtod. This command changes nothing and clears it.
+ * redis-server's SORT does not clear errno before strtod, so it fails if an earlier command from any client left ERANGE
+ * there. This no-op command clears it.
  */
 const FORGET_RANGE_ERROR: Command = { argv: ['ZADD', 'no-such-key', 'XX', '1', 'm'], comparison: EXACT }
 
@@ -104,12 +106,13 @@ function drawCommands(random: Prng, rows: readonly Row[], breakable = /./): Comm
   return commands
 }
 
-/** A random result must never be stored, and no command may wait for ever. */
+/** Whether a command is safe to mutate: it must never store a random result or block forever. */
 function isBreakable(argv: readonly Argument[], comparison: Comparison): boolean {
   const name = String(argv[0])
-  // A small number in the place of an idle time would make the reply depend on the clock.
+  // Replacing the idle time with a small number would make the reply depend on the clock.
   if (comparison.how === 'stream-state') return !/CLAIM|PENDING/.test(name)
-  // Redis 7.0 counts the arguments of these before it queues them. Valkey 9.1 does not read the word FIELDS.
+  // Redis 7.0 checks the arity of ZRANK and ZREVRANK before queuing them. Valkey 9.1 does not validate the FIELDS
+  // keyword.
   if (/^Z(REV)?RANK$|^HPERSIST$|^HGETDEL$/.test(name)) return false
   const isLex = LEX_KEYS.includes(String(argv[1]))
   return comparison.how === 'exact' && !isLex && name !== 'SPOP' && !/^B[LRZ]/.test(name)
@@ -128,7 +131,7 @@ const JUNK: readonly Argument[] = [
   'GET',
 ]
 
-/** Corrupts the rest of the command: wrong number of arguments, wrong options, wrong order. */
+/** Corrupts the command's arguments: wrong count, wrong options or wrong order. */
 function mutate(argv: readonly Argument[], random: Prng): Argument[] {
   const broken = [...argv]
   const at = random.between(1, broken.length)
@@ -137,7 +140,7 @@ function mutate(argv: readonly Argument[], random: Prng): Argument[] {
   else if (how === 1) broken.splice(at, 0, random.pick(JUNK))
   else if (how === 2 && at < broken.length) broken[at] = random.pick(JUNK)
   else broken.push(broken[at] ?? random.pick(JUNK))
-  // Valkey 9.1 takes this word as the key and as the start of the fields.
+  // Valkey 9.1 would treat this argument as both the key and the FIELDS keyword.
   return broken[1] === 'FIELDS' ? [...argv] : broken
 }
 
@@ -162,7 +165,7 @@ function closing(oracle: ServerKind): Command[] {
   for (const key of KEYS_STORED) {
     commands.push(
       { argv: ['TYPE', key], comparison: EXACT },
-      // The newer servers have other encodings.
+      // Newer servers use different encodings.
       { argv: ['OBJECT', 'ENCODING', key], comparison: oracle === 'redis-7' ? EXACT : { how: 'type' } },
       { argv: ['PTTL', key], comparison: MILLISECONDS },
       { argv: ['GET', key], comparison: EXACT },
@@ -224,7 +227,10 @@ function differs(command: Command, ours: Reply, theirs: Reply): string | undefin
   return ALLOWED.some((one) => one.covers(command.argv, ours, theirs)) ? undefined : found
 }
 
-/** Each server has run each command at some moment of these seconds. So the times in their replies differ by no more. */
+/**
+ * Scales time tolerances. Both servers ran every command within a window of `seconds`, so times in their replies differ
+ * by at most that.
+ */
 function runWithin(commands: readonly Command[], seconds: number): Command[] {
   return commands.map(({ argv, comparison }) => ({
     argv,
@@ -254,7 +260,7 @@ export class Differential {
     }
   }
 
-  /** Runs sequences [first, last) in one write; returns the first that differs, shortened. */
+  /** Runs sequences [first, last) in one write. Returns the first failing sequence, shrunk. */
   async runBatch(seedOfAll: number, first: number, last: number): Promise<Finding | undefined> {
     const sequences: { seed: number; protocol: 2 | 3; commands: Command[]; whole: Command[] }[] = []
     for (let index = first; index < last; index++) {
@@ -295,7 +301,7 @@ export class Differential {
     return [...replies, Math.ceil((Date.now() - startMs + CACHED_TIME_MS) / 1000)]
   }
 
-  /** Removes commands, first halves, then one by one, as long as the rest still differs. */
+  /** Removes ever smaller runs of commands, from halves down to single commands, while the difference persists. */
   private async shrink(found: Finding): Promise<Finding> {
     let { commands, text } = found
     const again = await this.runAlone(commands, found.protocol)
@@ -316,7 +322,7 @@ export class Differential {
   }
 }
 
-/** A difference as text for readers: the lines can be pasted into redis-cli. */
+/** Formats a difference for humans. The command lines can be pasted into redis-cli. */
 export function report(found: Finding): string {
   const lines = found.commands.map((command) => `    ${showCommand(command.argv)}`)
   return `sequence ${found.seed} (RESP${found.protocol})\n  ${found.text}\n  smallest sequence that differs:\n${lines.join('\n')}`

@@ -1,6 +1,6 @@
 /*
- * Garbage: input that no client sends: random bytes, requests with corrupted bytes, truncated requests, and false
- * length headers (tables B-1 and B-4). It never writes outside the keys named `fuzz:`.
+ * Generates malformed input: random bytes, corrupted or truncated requests, and bogus length headers. It writes only to
+ * keys prefixed with `fuzz:`.
  */
 import type { Prng } from '../support/prng.ts'
 import { encodeRequest } from '../support/reply.ts'

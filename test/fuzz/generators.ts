@@ -1,6 +1,6 @@
 /*
- * Generators: the arguments of the fuzzer: few keys and few values, so that commands affect each other, and all edge
- * cases of the number formats.
+ * Argument generators for the fuzzer. They use few keys and values, so that commands interact, and cover the edge cases
+ * of the number formats.
  */
 import type { Prng } from '../support/prng.ts'
 import type { Argument } from '../support/reply.ts'
@@ -16,15 +16,15 @@ const KEYS_OF = {
 }
 const KEYS: readonly string[] = [...Object.values(KEYS_OF).flat(), 'k\x00\xff']
 /**
- * Sorted sets whose scores are all zero: ranges by bytes are defined for these only (otherwise the reply of Redis
- * depends on its random skip list), so no other command may write here.
+ * Sorted sets whose scores are all zero. Lexicographic ranges are well-defined only for these (otherwise Redis's reply
+ * depends on its randomized skip list), so no other command may write to them.
  */
 export const LEX_KEYS: readonly string[] = ['y1', 'y2']
-/** Sorted sets whose scores are positions. What Redis makes of other scores is left to its compiler. */
+/** Sorted sets whose scores are geohashes. Redis's behavior for other scores is compiler-dependent. */
 const GEO_KEYS = ['g1', 'g2']
 export const KEYS_STORED: readonly string[] = [...KEYS, ...LEX_KEYS, ...GEO_KEYS]
 
-/** Mostly a key that usually has this type, sometimes any other, so that wrong types occur too. */
+/** Usually picks a key meant for this type, but sometimes any key, to provoke WRONGTYPE errors. */
 const keyOf = (family: keyof typeof KEYS_OF): Generator => {
   return (random) => [random.chance(0.9) ? random.pick(KEYS_OF[family]) : random.pick(KEYS)]
 }
@@ -81,8 +81,8 @@ const ODD_INTEGERS = [
   '2147483648',
 ]
 /**
- * Times to live in seconds, never the same twice: GT and LT between equal times would depend on whether a millisecond
- * has passed between two commands.
+ * TTLs in seconds. There are many, to make repeats unlikely: GT and LT on equal TTLs would depend on whether a
+ * millisecond elapsed between the two commands.
  */
 const LIVES: readonly number[] = Array.from({ length: 500 }, (_, i) => 100 + i * 211)
 
@@ -106,8 +106,8 @@ const FLOATS = [
   '2',
   '1',
 ]
-// No number outside the range of a double: ERANGE of strtod stays in errno of redis-server and fails a later SORT
-// there.
+// No values outside the range of a double: strtod would leave ERANGE in redis-server's errno and make a later SORT
+// fail.
 const ODD_FLOATS = [
   'inf',
   '-inf',
@@ -138,7 +138,7 @@ const member = oneOf(...MEMBERS)
 const score = odd(FLOATS, ODD_FLOATS)
 const value = oneOf(...VALUES)
 
-/** `numkeys key [key ...]`, sometimes with a wrong number. */
+/** `numkeys key [key ...]`, occasionally with a wrong count. */
 const counted = (key: Generator, wordsEach = 1): Generator => {
   return (random) => {
     const keys = repeated(key, 1, 3)(random)
@@ -155,7 +155,7 @@ const word: Generator = (random) => {
   return [random.pick(['[', '(']) + String(member(random)[0])]
 }
 
-/** Near a city, the date line or a pole, anywhere, or nowhere. */
+/** Coordinates near a city, the date line or a pole, anywhere on the globe, or invalid. */
 const position: Generator = (random) => {
   if (random.chance(0.02))
     return random.pick([
@@ -242,7 +242,7 @@ export const GENERATORS: Readonly<Record<string, Generator>> = {
   ),
   at: odd(['33177117420', '33177119999', '1'], ['0', '-1', 'abc', '9223372036854775807']),
   atMs: odd(['33177117420000', '33177117420999', '1'], ['0', '-1', 'abc', '9223372036854775807']),
-  /** SET with a time in the past leaves a key that DBSIZE counts until the next expiry cycle: not used for SET. */
+  /** Future timestamps for SET. A past one would leave a key that DBSIZE counts until the next expiry cycle. */
   later: odd(['33177117420', '33177119999'], ['0', '-1', 'abc', '9223372036854775807']),
   laterMs: odd(['33177117420000', '33177117420999'], ['0', '-1', 'abc', '9223372036854775807']),
   pattern: oneOf(...PATTERNS),

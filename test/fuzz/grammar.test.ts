@@ -13,7 +13,7 @@ import { compile } from './template.ts'
 
 const DATA_GROUPS = ['string', 'bitmap', 'hash', 'list', 'set', 'sorted-set', 'stream', 'hyperloglog', 'geo']
 
-test('the same seed gives the same sequence, another seed another one', () => {
+test('the same seed yields the same sequence, and different seeds differ', () => {
   assert.deepEqual(encode(sequenceOf(42)), encode(sequenceOf(42)))
   assert.notDeepEqual(encode(sequenceOf(42)), encode(sequenceOf(43)))
 })
@@ -48,7 +48,7 @@ test('templates omit, choose and repeat parts', () => {
   assert.throws(() => compile('X [A', GENERATORS), /no ]/)
 })
 
-test('a wrong reply is detected, also inside a transaction', () => {
+test('detects a wrong reply, even inside a transaction', () => {
   const ok: Reply = { type: 'status', value: 'OK' }
   const queued: Reply = { type: 'status', value: 'QUEUED' }
   const list = (...members: string[]): Reply => ({

@@ -1,9 +1,9 @@
 /*
- * Grammar: the commands that the fuzzer generates, their frequency, and the parts of their replies that Redis leaves
- * open. To fuzz a new command, add a row.
+ * The fuzzer's grammar: which commands it generates, how often, and which parts of their replies Redis leaves
+ * unspecified. To fuzz a new command, add a rule.
  *
- * Each row has one template (template.ts describes the language). Random results of Redis may be returned, but must
- * never be stored: SPOP removes everything.
+ * Each rule has one template (see template.ts for the syntax). Random results may be returned but must never affect
+ * stored data, so SPOP always removes everything.
  */
 import type { Comparison } from '../support/comparison.ts'
 import { GENERATORS } from './generators.ts'
@@ -21,7 +21,10 @@ const pairs: Comparison = { how: 'pairs' }
 const scan: Comparison = { how: 'scan' }
 const scanPairs: Comparison = { how: 'scan-pairs' }
 const shape: Comparison = { how: 'shape' }
-/** The tolerance is what the reply changes by in one second. The fuzzer multiplies it by the time between the two servers. */
+/**
+ * The tolerance is how much the reply changes per second. The fuzzer scales it by the possible time skew between the
+ * two servers.
+ */
 const SECONDS: Comparison = { how: 'near', tolerance: 1 }
 export const MILLISECONDS: Comparison = { how: 'near', tolerance: 1000 }
 
@@ -252,7 +255,7 @@ export const GRAMMAR: readonly Row[] = [
   ...others,
 ]
 
-/** What the grammars of the newer servers need beside their own commands. All three servers agree on these. */
+/** Basic commands shared by the grammars for the newer servers. All three servers agree on these. */
 const common: readonly Row[] = [
   row('SET :str :value [EX :ttl]', 6),
   row('DEL {:key}', 1),
@@ -270,7 +273,7 @@ export const VALKEY_GRAMMAR: readonly Row[] = [
   row('HINCRBY :hash :field (1|-5)'),
   row('HSCAN :hash 0 COUNT 1000 NOVALUES', 1, scan),
   row('(HEXPIRE :hash :ttl|HPEXPIRE :hash :ttlMs) [NX|XX] FIELDS :countedFields', 4),
-  // Between two equal relative times, GT and LT would depend on the clock.
+  // With two equal relative times, GT and LT would depend on the clock.
   row('(HEXPIREAT :hash :at|HPEXPIREAT :hash :atMs) [NX|XX|GT|LT] FIELDS :countedFields', 4),
   row('(HTTL|HEXPIRETIME) :hash FIELDS :countedFields', 2, SECONDS),
   row('(HPTTL|HPEXPIRETIME) :hash FIELDS :countedFields', 2, MILLISECONDS),

@@ -21,7 +21,7 @@ test('garbage from some clients does not affect the others', { timeout: 600_000 
   const server = await startSubject()
   try {
     const bystander = await server.connect()
-    // The heap reaches its size in the first quarter; growth after that would never end.
+    // The heap reaches steady state in the first quarter of the run. Later growth indicates a leak.
     let residentBefore = 0
     let thrown = 0
     let round = 0

@@ -1,6 +1,6 @@
 /*
- * Stream grammar: the stream commands of the fuzzer. They have sequences of their own, which begin with filled streams and
- * groups: among all other commands, a claim would hardly ever meet a pending entry. No id comes from the clock.
+ * The fuzzer's grammar for stream commands. These get dedicated sequences that start with a populated stream and a
+ * group; mixed in with all other commands, XCLAIM would rarely find a pending entry. No ID depends on the clock.
  */
 import type { Prng } from '../support/prng.ts'
 import type { Argument } from '../support/reply.ts'

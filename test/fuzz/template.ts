@@ -1,8 +1,8 @@
 /*
- * Template: the language of the fuzzer's grammar; one line describes any number of commands.
+ * The template language for the fuzzer's grammar. One template describes any number of commands.
  *
- * Words are used unchanged; `:name` comes from a generator; `[x]` is optional; `(x|y)` is one of several; `{x}`
- * occurs one to four times. These can be nested.
+ * Plain tokens are literal; `:name` calls a generator; `[x]` is optional; `(x|y)` picks one alternative; `{x}` repeats
+ * one to four times. All of these nest.
  */
 import type { Prng } from '../support/prng.ts'
 import type { Argument } from '../support/reply.ts'
@@ -11,7 +11,7 @@ export type Generator = (random: Prng) => readonly Argument[]
 type Piece = (random: Prng, into: Argument[]) => void
 
 export interface Template {
-  /** The command's own name, the first word. */
+  /** The command name (the first token). */
   readonly name: string
   draw(random: Prng): Argument[]
 }

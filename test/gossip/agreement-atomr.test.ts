@@ -1,6 +1,6 @@
 /*
- * The functions of the specification, line by line, in atomr-compatible mode. Each line of its tables is a test, so a
- * reader who knows the original finds the same results here.
+ * Tests atomr-compatible mode against the specification. Each row of the specification's tables is one test, for easy
+ * comparison with the original.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -38,7 +38,7 @@ const except =
 
 // Gossip
 
-test('gossip: equal versions need nothing', () => {
+test('gossip: equal versions require no action', () => {
   assert.equal(gossipDecide(clock({ a: 1, b: 2 }), clock({ a: 1, b: 2 })), 'same')
 })
 

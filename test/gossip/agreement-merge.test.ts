@@ -1,5 +1,6 @@
 /*
- * Laws of merging: states, clocks, rows and seen sets give the same result in any order and any number of merges.
+ * Property tests for merging: states, clocks, reachability rows and seen sets converge regardless of merge order or
+ * repetition.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -52,7 +53,10 @@ const anyState: fc.Arbitrary<MeshState> = fc
   })
   .map(({ members, removed, rows, clock, seen }) => build(members, removed, rows, clock, seen))
 
-/** Only states that are possible at a node: no removed members, rows and entries of members only. */
+/**
+ * Builds only states a real node could hold: no removed members, and no reachability rows or clock entries for
+ * non-members.
+ */
 function build(
   drawn: readonly ({
     birth: number
@@ -151,7 +155,7 @@ test('merging is idempotent', () => {
   )
 })
 
-test('equal contents have equal digests, updated incrementally or computed again', () => {
+test('equal contents have equal digests, whether updated incrementally or recomputed', () => {
   fc.assert(
     fc.property(anyState, anyState, (a, b) => {
       const merged = merge(a, b)
@@ -192,7 +196,7 @@ test('no member of a merged state has a removal record in it, and no record refe
   )
 })
 
-test('a later incarnation of the process wins completely; within one, each field takes the more advanced value', () => {
+test('a later generation wins outright; within a generation, each field takes the more advanced value', () => {
   const old = member('a1', 'down', { birth: 1, upNumber: 9 })
   const young = member('a1', 'joining', { birth: 2 })
   assert.equal(mergeMember(old, young), young)
@@ -207,7 +211,7 @@ test('down takes precedence over all outdated reports about that process', () =>
   }
 })
 
-test('the newer row of an observer wins completely, also if it withdraws reports', () => {
+test("an observer's newer reachability row wins outright, even if it withdraws reports", () => {
   const members = [member('a1'), member('b1'), member('c1')]
   const old = stateOf(members, { silent: ['a1>b1'] })
   const takenBack = { ...old, reachability: makeRow('a1', 2, new Map([['c1', 'unreachable' as const]])) }
@@ -218,7 +222,7 @@ test('the newer row of an observer wins completely, also if it withdraws reports
   }
 })
 
-test('observations by and about former processes are dropped', () => {
+test('observations by and about earlier generations are dropped', () => {
   const former = stateOf([member('a1'), member('b1'), member('c1')], { silent: ['a1>b1', 'b1>c1', 'c1>b1'] })
   const reborn = stateOf([member('a1'), member('b1', 'joining', { birth: 2 }), member('c1')])
   const merged = merge(former, reborn)
@@ -258,7 +262,7 @@ const anyClock = fc
   .dictionary(fc.constantFrom('a 1', 'b 1', 'c 2'), fc.integer({ min: 1, max: 3 }))
   .map((entries) => new Map(Object.entries(entries)))
 
-test('clocks are ordered by their entries, and a merge is the least clock above both', () => {
+test('clocks are ordered by their entries, and a merge is their least upper bound', () => {
   fc.assert(
     fc.property(anyClock, anyClock, anyClock, (a, b, c) => {
       const mirrored = { same: 'same', before: 'after', after: 'before', concurrent: 'concurrent' }
@@ -327,7 +331,7 @@ test('a seen set with the wrong number of bits is refused', () => {
   assert.equal(SeenSet.ofBits(members, Uint8Array.of(7))?.size, 3)
 })
 
-test('changing a list of members creates a new list with new orders, and keeps the former unchanged', () => {
+test('changing a member list creates a new list with new orderings, leaving the original unchanged', () => {
   const before = new Map(['b1', 'a1'].map((id) => [id, member(id)]))
   assert.deepEqual(sortedIds(before), ['a1', 'b1'])
   const after = changeMembers(before, [member('c1'), member('a1', 'down')], ['b1'])
@@ -340,7 +344,7 @@ test('changing a list of members creates a new list with new orders, and keeps t
   assert.equal(changeMembers(before, []), before)
 })
 
-test('a pool shares equal lists, up to its limit', () => {
+test('a pool interns equal lists, up to its limit', () => {
   const pool = new MembersPool(2)
   const list = (...ids: string[]) => new Map(ids.map((id) => [id, member(id)]))
   const first = pool.intern(list('a1', 'b1'))

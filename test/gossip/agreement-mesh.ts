@@ -1,9 +1,9 @@
 /*
- * Agreement mesh: a small mesh of agreement instances in virtual time, for tests.
+ * Simulates a small mesh of Agreement instances in virtual time.
  *
- * Messages wait in one heap ordered by time, random numbers come from one seed, and a simple detector with a delay
- * replaces the real failure detection: a member that cannot be reached for a while counts as silent, others are
- * reported alive. So agreement is tested without failure detection. Messages are encoded as on the wire.
+ * Messages are wire-encoded and delivered in time order, and all randomness comes from one seed. To test agreement in
+ * isolation, a simple timeout replaces the real failure detector: a member that cannot be reached for a while is
+ * reported unreachable, and reachable members are reported alive.
  */
 import { Packr } from 'msgpackr'
 import { Agreement, type AgreementHooks } from '../../gossip/agreement/agreement.ts'
@@ -21,7 +21,7 @@ export interface MeshNode {
   readonly record: MemberRecord
   readonly agreement: Agreement
   readonly events: AgreementEvent[]
-  /** Since when each peer has been unreachable. */
+  /** When each peer became unreachable. */
   readonly silentSinceMs: Map<string, number>
   isRunning: boolean
   /** This process was downed or removed. */
@@ -43,15 +43,15 @@ const DETECTION_MS = 3000
 
 export class AgreementMesh {
   readonly nodes = new Map<string, MeshNode>()
-  /** Recorded envelopes, to be sent again. */
+  /** Envelopes recorded for replay. */
   readonly recorded: { from: string; bytes: Uint8Array }[] = []
-  /** Which member changed which version of which data centre: one each, otherwise `violations` has an entry. */
+  /** The acting leader for each data center and state version. A second leader is recorded in `violations`. */
   readonly actors = new Map<string, string>()
   readonly violations: string[] = []
   readonly rng: Prng
   nowMs = 0
   lossShare = 0
-  /** A process that has ended is followed by a new one, as in the real composition. */
+  /** Whether a terminated process is restarted, as in production. */
   isReborn = false
   bytesSent = 0
   messagesSent = 0
@@ -71,7 +71,7 @@ export class AgreementMesh {
     return WALL_ZERO_MS + this.nowMs
   }
 
-  /** Starts a node, or a new process of one; `a3` listens on host a, port 1003. */
+  /** Starts or restarts a node. `a3` listens on host a, port 1003. */
   start(
     id: string,
     roles = this.nodes.get(id)?.record.roles ?? [],
@@ -119,7 +119,7 @@ export class AgreementMesh {
     this.nodes.get(id)!.isRunning = false
   }
 
-  /** Splits the mesh into sides; nodes in none of them are isolated. No sides: the split is healed. */
+  /** Partitions the mesh into sides; nodes in no side are isolated. With no arguments, heals the partition. */
   partition(...sides: readonly (readonly string[])[]): void {
     this.#sides = sides.map((side) => new Set(side))
   }
@@ -157,7 +157,7 @@ export class AgreementMesh {
     }
   }
 
-  /** Runs until the condition is true; false if that does not happen in time. */
+  /** Runs until the condition is true. Returns false on timeout. */
   runUntil(holds: () => boolean, limitMs: number): boolean {
     const untilMs = this.nowMs + limitMs
     while (this.nowMs < untilMs) {
@@ -167,7 +167,7 @@ export class AgreementMesh {
     return holds()
   }
 
-  /** Whether all running members have one converged state in which exactly these members are up. */
+  /** Whether all running members have converged on a state in which exactly these members are up. */
   isAgreedOn(ids: readonly string[]): boolean {
     const wanted = [...ids].sort().join()
     let digest: number | undefined

@@ -1,6 +1,5 @@
 /*
- * Messages of the agreement: encoding of states, the exchange that finds missing changes, and malformed messages,
- * which change nothing.
+ * Tests membership agreement messages: state encoding, delta exchange, and rejection of malformed messages.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -52,7 +51,7 @@ function fullState(): MeshState {
 
 // On the wire
 
-test('a state is decoded as it was encoded', () => {
+test('a state round-trips through encoding', () => {
   const state = fullState()
   const codec = new Codec(AGREEMENT_ROWS)
   const [message] = codec.decode(Uint8Array.from(codec.encode([envelopeOf(state)])))!
@@ -73,7 +72,7 @@ test('the seen set of five thousand members fits into a datagram', () => {
   assert.ok(codec.sizeOf([STATUS, 2 ** 52 - 1, 2 ** 52 - 1, false]) < 32)
 })
 
-test('a clock is decoded as it was encoded, and a malformed one is refused', () => {
+test('a clock round-trips through encoding, and a malformed one is refused', () => {
   const clock = new Map([
     [lifeKey('a1', 7), 3],
     [lifeKey('b1', 1), COUNTER_MAX],
@@ -159,7 +158,7 @@ test('a peer with an earlier version lacks only what changed since', () => {
   assert.equal(history.hasHeld(digest) && history.hasHeld(0) && history.hasHeld(history.digest), true)
 })
 
-test('a peer that is further behind than the remembered steps needs the full state', () => {
+test('a peer further behind than the retained history needs the full state', () => {
   const history = new History(undefined)
   grow(history, 'a1')
   const { digest, state } = history
@@ -203,8 +202,8 @@ interface Side {
 }
 
 /**
- * Two sides that receive each other's messages at once, and the kinds of these messages; those sent over streams are
- * listed a second time.
+ * Connects two peers with immediate delivery and records the message kinds. Those sent over streams are also recorded
+ * in `streamed`.
  */
 function pair(): { left: Side; right: Side; said: string[]; streamed: string[] } {
   const said: string[] = []
@@ -304,7 +303,7 @@ test('after concurrent changes both sides send theirs', () => {
   assert.equal(right.history.digest, left.history.digest)
 })
 
-test('a state is requested and sent over a stream, because a datagram proves no address', () => {
+test('state is requested and sent over a stream, because datagram source addresses can be spoofed', () => {
   const newcomer = pair()
   grow(newcomer.left.history, 'a1', 'a0')
   newcomer.right.exchange.sendStatus('l1')
@@ -317,7 +316,7 @@ test('a state is requested and sent over a stream, because a datagram proves no 
   assert.deepEqual(streamed, ['l1 clock', 'r1 envelope', 'r1 merge', 'l1 envelope'])
 })
 
-test('every reply uses the path of its request, so that a peer without datagrams gets streams', () => {
+test('replies use the same transport as the request, so a peer without datagrams gets streams', () => {
   const { left, right } = agreed()
   const heard: [way: string, kind: number][] = []
   const messenger = {
@@ -379,7 +378,7 @@ test('an envelope that builds on an unknown version is refused', () => {
   assert.equal(left.counters.envelopesUnbased, 1)
 })
 
-// Strangers
+// Untrusted input
 
 function hostileMessages(rng: Prng): Message {
   const kinds = [STATUS, CLOCK, MERGE, ENVELOPE, SEEN, 0, 19, 25, -1, Number.NaN]
@@ -406,7 +405,7 @@ function hostileMessages(rng: Prng): Message {
   return [rng.pick(kinds), ...Array.from({ length: rng.below(9) }, () => value(0))]
 }
 
-test('a hundred thousand malformed messages throw nothing, change nothing and are counted', () => {
+test('100,000 malformed messages are counted, without exceptions or state changes', () => {
   const seed = seedOfRun()
   const rng = new Prng(seed)
   const { left } = agreed()
@@ -422,7 +421,7 @@ test('a hundred thousand malformed messages throw nothing, change nothing and ar
   assert.ok(counters.messagesRefused > 90_000, `SEED=${seed}: ${counters.messagesRefused}`)
 })
 
-test('corrupted envelopes throw nothing, and an accepted one is always a valid state', () => {
+test('corrupted envelopes never throw, and an accepted one always yields a valid state', () => {
   const seed = seedOfRun()
   const rng = new Prng(seed)
   const good = envelopeOf(fullState())

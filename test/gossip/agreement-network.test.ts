@@ -1,5 +1,5 @@
 /*
- * Many agreement instances in virtual time, with loss, partitions, crashes and restarts: one seed gives one run.
+ * Deterministic simulation of membership agreement in virtual time, with packet loss, partitions, crashes and restarts.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -137,7 +137,7 @@ test('a member can stay exiting until it is finished, and the others continue wi
   assert.ok(mesh.runUntil(() => left.isOver, 60_000))
 })
 
-test('after a crash of the leader the next one takes over, and removes it when it is down', () => {
+test('when the leader crashes, the next one takes over and removes it once it is down', () => {
   const ids = idsOf(5)
   const mesh = settledMesh(3, ids)
   mesh.crash('a1')
@@ -147,7 +147,7 @@ test('after a crash of the leader the next one takes over, and removes it when i
   assert.ok(mesh.runUntil(() => mesh.isAgreedOn(ids.slice(1)), 30_000))
 })
 
-test('a node that restarts at once rejoins as a new process, even if it is the leader', () => {
+test('a node that restarts immediately rejoins as a new generation, even if it is the leader', () => {
   const ids = idsOf(5)
   for (const id of ids) {
     const mesh = settledMesh(4, ids)
@@ -165,7 +165,7 @@ test('all but one member can restart at once and rejoin', () => {
   assert.ok(mesh.runUntil(() => mesh.isAgreedOn(ids), 120_000))
 })
 
-test('members that all restart one after the other, faster than they can join, continue their mesh', () => {
+test('the mesh survives a rolling restart that is faster than members can rejoin', () => {
   const ids = idsOf(3)
   const mesh = settledMesh(2, ids)
   mesh.crash('a3')
@@ -176,7 +176,7 @@ test('members that all restart one after the other, faster than they can join, c
   assert.ok(mesh.runUntil(() => mesh.isAgreedOn(ids), 60_000))
 })
 
-test('the downed half of a partition learns that after it heals, and rejoins as new processes', () => {
+test('the downed side of a partition finds out after healing, and its members rejoin as new generations', () => {
   const ids = idsOf(5)
   const mesh = settledMesh(7, ids)
   mesh.isReborn = true
@@ -228,7 +228,7 @@ test('outdated envelopes never bring a removed member back', () => {
   }
 })
 
-test('separated data centres continue on their own and agree again afterwards', () => {
+test('partitioned data centers continue independently and reconverge afterward', () => {
   const east = idsOf(4, 'a')
   const west = idsOf(4, 'b')
   const rolesOf = (id: string) => [id.startsWith('a') ? 'dc-east' : 'dc-west']
@@ -245,7 +245,7 @@ test('separated data centres continue on their own and agree again afterwards', 
   assert.ok(mesh.runUntil(() => mesh.isAgreedOn([...east, ...west, 'a5', 'b5']), 60_000))
 })
 
-test('sixty members agree within half a minute, and a stable mesh sends little', () => {
+test('60 members converge within 30 seconds, and a stable mesh generates little traffic', () => {
   const ids = idsOf(60)
   const mesh = meshOf(11, ids)
   assert.ok(mesh.runUntil(() => mesh.isAgreedOn(ids), 30_000))

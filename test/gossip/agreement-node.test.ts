@@ -1,5 +1,5 @@
 /*
- * The agreement of one node: commands, events and limits.
+ * Tests membership agreement on a single node: commands, events and limits.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -56,7 +56,7 @@ class Stage {
     }
   }
 
-  /** Time passes between two ticks. */
+  /** Advances time between ticks. */
   pass(ms: number): void {
     for (let passed = 0; passed < ms; passed += 10) {
       this.nowMs += 10
@@ -82,7 +82,7 @@ class Stage {
 
 const up = (id: string, upNumber: number, more: object = {}) => member(id, 'up', { upNumber, ...more })
 
-test('a node that founds a mesh is up at once, converged and the leader', () => {
+test('a node that bootstraps a mesh is immediately up, converged and the leader', () => {
   const stage = new Stage()
   assert.equal(stage.agreement.isMember, false)
   assert.equal(stage.agreement.form(), true)
@@ -130,7 +130,7 @@ test('the leader admits a node that is alive, and moves it up when all members h
   assert.deepEqual(stage.agreement.state.members.get('b1'), up('b1', 2, { birth: 7 }))
 })
 
-test('a node that falls silent before it was admitted delays nothing', () => {
+test('a node that becomes unresponsive before admission causes no delay', () => {
   const stage = new Stage()
   stage.agreement.form()
   stage.agreement.onAlive(recordOf('b1'))
@@ -139,7 +139,7 @@ test('a node that falls silent before it was admitted delays nothing', () => {
   assert.equal(stage.statusOf('b1'), undefined)
 })
 
-test('a leaving member becomes exiting and removed, and is notified of its end once', () => {
+test('a leaving member becomes exiting, then removed, and is notified once', () => {
   const stage = new Stage()
   stage.agreement.form()
   assert.equal(stage.agreement.leave(), true)
@@ -173,7 +173,7 @@ test('a downed member is notified once and has no more influence', () => {
   assert.equal(stage.reported().filter((one) => one === 'self_removed').length, 1)
 })
 
-test('a member that downs itself keeps telling others about it', () => {
+test('a member that downs itself keeps gossiping its status', () => {
   const stage = new Stage()
   stage.agreement.form()
   stage.peers = ['b1']
@@ -185,7 +185,7 @@ test('a member that downs itself keeps telling others about it', () => {
   assert.equal(stage.agreement.status, 'down')
 })
 
-test('downing or removing a former process does not affect the new one', () => {
+test('downing or removing an earlier generation does not affect the new one', () => {
   const stage = new Stage('b1', {}, 9)
   stage.hear(stateOf([up('a1', 1), member('b1', 'down', { birth: 5 })], { clock: { a1: 2 } }))
   stage.hear(
@@ -200,7 +200,7 @@ test('downing or removing a former process does not affect the new one', () => {
   )
 })
 
-test('a later process with the same id ends this one', () => {
+test('a later generation with the same id terminates this one', () => {
   const stage = new Stage('b1', {}, 5)
   stage.hear(stateOf([up('a1', 1), member('b1', 'joining', { birth: 6 })], { clock: { a1: 2 } }))
   assert.equal(stage.reported().includes('self_removed'), true)
@@ -234,7 +234,7 @@ test('a restarted leader is removed and admitted again by the next leader', () =
   assert.equal(stage.agreement.state.removals.get('a1')?.birth, 1)
 })
 
-test('if all members have restarted, the first living one continues the mesh', () => {
+test('if all members have restarted, the first live one resumes the mesh', () => {
   const ghosts = stateOf([up('a1', 1), member('b1', 'down'), up('c1', 2)], { clock: { a1: 2 } })
   for (const id of ['a1', 'c1']) {
     const stage = new Stage(id, {}, 9)
@@ -245,7 +245,7 @@ test('if all members have restarted, the first living one continues the mesh', (
   }
 })
 
-test('a member that is only silent may be alive, so only an operator can continue without it', () => {
+test('an unresponsive member may still be alive, so resuming without it requires an operator', () => {
   const stage = new Stage('a1', {}, 9)
   stage.hear(stateOf([up('a1', 1), up('b1', 2)], { clock: { a1: 2 } }))
   stage.silent.add('b1')
@@ -258,7 +258,7 @@ test('a member that is only silent may be alive, so only an operator can continu
   assert.deepEqual([...stage.agreement.state.members.values()], [up('a1', 3, { birth: 9 })])
 })
 
-test('a process continues only from a state that contains it', () => {
+test('a process resumes only from a state that includes it', () => {
   const state = stateOf([up('a1', 1), up('b1', 2)], { clock: { a1: 2 }, seen: ['b1'] })
   const stage = new Stage('a1')
   assert.equal(new Stage('a1', {}, 2).agreement.resume(state), false)
@@ -268,7 +268,7 @@ test('a process continues only from a state that contains it', () => {
   assert.equal(stage.agreement.resume(state), false)
 })
 
-test('without convergence for long enough joining members become weakly up, and up with it', () => {
+test('joining members become weakly up after prolonged non-convergence, and up on convergence', () => {
   const stage = new Stage('a1', { weaklyUpAfterMs: 7000 })
   stage.hear(stateOf([up('a1', 1), up('b1', 2)], { clock: { a1: 2 }, seen: [] }))
   stage.agreement.onAlive(recordOf('c1'))
@@ -302,7 +302,7 @@ test('commands about unknown members, and repeated commands, change nothing', ()
   assert.equal(stage.agreement.counters.changesMade, 2)
 })
 
-test('events are delivered one after the other, even if a listener gives another command', () => {
+test('events are delivered sequentially, even if a listener issues another command', () => {
   const stage = new Stage()
   stage.onEvent = (event) => {
     if (event.type === 'member_joined' && event.member.id === 'b1') stage.agreement.down(['b1'])
@@ -361,7 +361,7 @@ test('a stopped member sends no more gossip', () => {
   assert.equal(stage.sent.length, before)
 })
 
-test('above the limit of members a state is refused and no node is admitted', () => {
+test('beyond the member limit, states are refused and no node is admitted', () => {
   const stage = new Stage('a1', { membersCountMax: 2 })
   stage.hear(stateOf([up('a1', 1), up('b1', 2)], { clock: { a1: 2 } }))
   stage.hear(stateOf([up('x1', 1)], { clock: { x1: 1 } }))
@@ -373,7 +373,7 @@ test('above the limit of members a state is refused and no node is admitted', ()
   assert.equal(stage.agreement.counters.refusedFull, 2)
 })
 
-test('above the limit of candidates the newest are ignored', () => {
+test('beyond the candidate limit, the newest candidates are ignored', () => {
   const stage = new Stage('b1', { candidatesCountMax: 2 })
   for (const id of ['c1', 'd1', 'e1']) stage.agreement.onAlive(recordOf(id))
   assert.equal(stage.agreement.counters.candidatesDropped, 1)
@@ -406,7 +406,7 @@ test('removal records expire after a day, and expired ones are not accepted agai
   assert.equal(stage.agreement.snapshot().removalsCount, 0)
 })
 
-test('a node sees a separate leader for each data centre', () => {
+test('a node sees a separate leader for each data center', () => {
   const stage = new Stage('b1', {}, 1, ['dc-west'])
   const east = up('a1', 1, { roles: ['dc-east'] })
   stage.hear(stateOf([east, up('b1', 2, { roles: ['dc-west'] })], { clock: { a1: 2 }, seen: ['b1'] }))
@@ -433,7 +433,7 @@ test('the snapshot lists members by age with their state', () => {
   assert.deepEqual(rest.version, { 'a1 1': 2 })
 })
 
-test('a mesh that has been stable for longer sends one small message in five ticks', () => {
+test('a long-stable mesh sends one small message every five ticks', () => {
   const stage = new Stage()
   stage.hear(stateOf([up('a1', 1), up('b1', 2)], { clock: { a1: 2 } }))
   stage.peers = ['b1']

@@ -1,6 +1,6 @@
 /*
- * The rules of the agreement, as in Pekko: lifecycle, convergence, leader and its actions, observers, targets,
- * events.
+ * Tests the membership agreement rules, which follow Pekko: lifecycle, convergence, leader selection and actions,
+ * observers, gossip targets and events.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -69,7 +69,7 @@ test('the status of a process only advances, and never leaves removed', () => {
   ])
 })
 
-test('with convergence the leader advances all members by one step, without it only those that wait for too long', () => {
+test('the leader advances all members one step on convergence, and otherwise only those that have waited too long', () => {
   const step = (status: MemberStatus, isConverged: boolean, isWeaklyUpDue = false) =>
     nextStatus(status, { isConverged, isWeaklyUpDue })
   assert.deepEqual(
@@ -129,7 +129,7 @@ test('reports of a downed observer are ignored', () => {
   assert.equal(isConvergedIn(stateOf(members, { silent: ['b1>a1'], seen: ['a1'] }), DEFAULT_DC), true)
 })
 
-test('each data centre converges by itself', () => {
+test('each data center converges independently', () => {
   const members = [member('a1', 'up', east), member('b1', 'up', west), member('b2', 'up', west)]
   const state = stateOf(members, { silent: ['b1>a1', 'b1>b2'], seen: ['a1'] })
   assert.equal(isConvergedIn(state, 'east'), true)
@@ -138,7 +138,7 @@ test('each data centre converges by itself', () => {
 
 // Leader
 
-test('the leader is the first reachable member up or leaving, by host and number of the port', () => {
+test('the leader is the first reachable up or leaving member, ordered by host and port number', () => {
   const members = [
     member('a1', 'up', { address: 'h:10000' }),
     member('a2', 'leaving', { address: 'h:9000' }),
@@ -164,7 +164,7 @@ test('a node that others cannot reach sees itself as leader, but then no leader 
   assert.equal(isActingLeader(state, 'b1', SETTINGS), false)
 })
 
-test('each data centre has a leader, and one of them is the overall leader', () => {
+test('each data center has a leader, and one of them is the overall leader', () => {
   const state = stateOf([member('b1', 'up', east), member('a1', 'joining', west), member('c1', 'up', west)])
   assert.equal(leaderOfDc(state, 'east'), 'b1')
   assert.equal(leaderOfDc(state, 'west'), 'c1')
@@ -197,7 +197,7 @@ test('without a change there is no new version', () => {
   assert.equal(act(stateOf([member('a1', 'up', { upNumber: 1 })]), 'a1'), undefined)
 })
 
-test('no member is moved up before there are enough of them', () => {
+test('no member is moved to up until the minimum member count is reached', () => {
   const settings = { ...SETTINGS, membersCountMin: 3 }
   const two = [member('a1', 'joining'), member('b1', 'joining')]
   assert.equal(act(stateOf(two), 'a1', settings), undefined)
@@ -247,7 +247,7 @@ test('equal up-numbers are resolved by a new number for the higher address', () 
   assert.deepEqual(statusesOf(act(state, 'a1')!), { a1: 'up 1', b1: 'up 3', c1: 'up 2', d1: 'up 4' })
 })
 
-test('a member that is removed in the same step gets no new number, which would restore it beside its removal record', () => {
+test('a member removed in the same step is not renumbered, which would resurrect it alongside its removal record', () => {
   const state = stateOf([
     member('a1', 'up', { upNumber: 1 }),
     member('b1', 'down', { upNumber: 1 }),
@@ -264,7 +264,7 @@ test('the last member to leave removes itself', () => {
   assert.equal(next.removals.get('a1')?.birth, 1)
 })
 
-test('a leader changes only its own data centre', () => {
+test('a leader changes only its own data center', () => {
   const state = stateOf([
     member('a1', 'up', { ...east, upNumber: 1 }),
     member('a2', 'joining', east),
@@ -275,7 +275,7 @@ test('a leader changes only its own data centre', () => {
   assert.deepEqual(statusesOf(next), { a1: 'up 1', a2: 'up 3', b1: 'up 2', b2: 'joining 0' })
 })
 
-test('the overall leader removes a data centre in which all members are down', () => {
+test('the overall leader removes a data center in which all members are down', () => {
   const members = [
     member('b1', 'up', { ...east, upNumber: 1 }),
     member('a1', 'down', west),
@@ -313,7 +313,7 @@ test('only the leader admits new nodes, as joining', () => {
   assert.equal(admit(state, 'b1', [recordOf('c1', 5)], 10), undefined)
 })
 
-test('a removed process is not admitted, a later one is', () => {
+test('a removed generation is not admitted, but a later one is', () => {
   const state = stateOf([member('a1')], {
     removals: { c1: { birth: 5, removedWallMs: 1, address: 'gone:1', hasLeft: false } },
   })
@@ -322,7 +322,7 @@ test('a removed process is not admitted, a later one is', () => {
   assert.equal(admit(state, 'a1', [recordOf('c1', 6)], 10)?.state.members.get('c1')?.birth, 6)
 })
 
-test('a restarted node waits until its former process is down and removed', () => {
+test('a restarted node waits until its previous generation is down and removed', () => {
   const state = stateOf([member('a1'), member('b1', 'up', { birth: 5 })])
   const next = admit(state, 'a1', [recordOf('b1', 6)], 10)!.state
   assert.deepEqual(next.members.get('b1'), member('b1', 'down', { birth: 5 }))
@@ -338,13 +338,13 @@ test('a new id at a known address waits until the former member there is down an
   assert.equal(admit(state, 'a1', [{ ...stranger, birth: 4 }], 10), undefined)
 })
 
-test('above the limit of members no node is admitted', () => {
+test('no node is admitted beyond the member limit', () => {
   const state = stateOf([member('a1'), member('b1')])
   const next = admit(state, 'a1', [recordOf('c1'), recordOf('d1')], 3)!.state
   assert.deepEqual([...next.members.keys()], ['a1', 'b1', 'c1'])
 })
 
-test('the first member of a data centre is admitted by the overall leader, the next ones by their own', () => {
+test('the overall leader admits the first member of a data center, and the local leader admits the rest', () => {
   const state = stateOf([member('a1', 'up', east), member('b1', 'up', { roles: ['dc-south'] })])
   const first = [recordOf('c1', 1, west)]
   assert.equal(admit(state, 'b1', first, 10), undefined)
@@ -353,7 +353,7 @@ test('the first member of a data centre is admitted by the overall leader, the n
   assert.equal(admit(next, 'c1', [recordOf('c2', 1, west)], 10)?.state.members.size, 4)
 })
 
-test('the overall leader manages a data centre whose only member has restarted', () => {
+test('the overall leader manages a data center whose only member has restarted', () => {
   const only = member('a1', 'up', { roles: ['dc-west'], upNumber: 1 })
   const state = stateOf([only, member('b1', 'up', { ...east, upNumber: 2 }), member('c1', 'up', east)])
   const next = admit(state, 'b1', [recordOf('a1', 2, west)], 10)!.state
@@ -371,7 +371,7 @@ const believes =
   (id: string): ReachabilityStatus =>
     silent[id] ?? 'reachable'
 
-test('only the observers of a member in the ring record that it is silent', () => {
+test("only a member's ring observers record it as unreachable", () => {
   const ids = Array.from({ length: 40 }, (_, at) => `a${at}`)
   const state = stateOf(ids.map((id) => member(id)))
   const settings = { monitoredCount: 9, crossDcMonitoredCount: 5 }
@@ -404,7 +404,7 @@ test('terminated is recorded once and never withdrawn', () => {
   )
 })
 
-test('between data centres the oldest members of both sides watch each other', () => {
+test('across data centers, the oldest members on each side watch each other', () => {
   const side = (host: string, roles: string[], from: number) =>
     Array.from({ length: 4 }, (_, at) => member(`${host}${at}`, 'up', { roles, upNumber: from + at }))
   const state = stateOf([...side('a', ['dc-east'], 1), ...side('b', ['dc-west'], 5)])
@@ -459,7 +459,7 @@ test('gossip prefers members that may not have seen this version', () => {
   assert.ok(share > 0.7 && share < 0.95, String(share))
 })
 
-test('a fifth of the gossip goes to other data centres, however small the own one is', () => {
+test('a fifth of gossip goes to other data centers, however small the local one is', () => {
   const own = ['a1', 'a2'].map((id) => member(id, 'up', east))
   const far = Array.from({ length: 60 }, (_, at) => member(`b${at}`, 'up', west))
   const state = stateOf([...own, ...far])
@@ -494,7 +494,7 @@ function eventsBetween(before: MeshState, after: MeshState): string[] {
   return reported
 }
 
-test('a new member is reported as joined first, then with its present status', () => {
+test('a new member is reported as joined first, then with its current status', () => {
   const after = stateOf([member('a1'), member('b1', 'joining'), member('c1', 'exiting')])
   assert.deepEqual(eventsBetween(stateOf([]), after), [
     'member_joined a1 1',

@@ -1,8 +1,8 @@
 /*
- * Agreement scenes: short notations for members and states in the tests of the agreement.
+ * Shorthand builders for members and states in the agreement tests.
  *
- * A test names only what it needs - id, status, number - and the rest follows from the id: `a3` has the address
- * a:1003. States are not checked for validity.
+ * A test specifies only what it needs (ID, status, up-number), and the rest is derived from the ID: `a3` has the
+ * address a:1003. States are not validated.
  */
 import { EMPTY_STATE } from '../../gossip/agreement/merge.ts'
 import type {
@@ -35,7 +35,7 @@ export function recordOf(id: string, birth = 1, more: Partial<MemberRecord> = {}
 }
 
 export interface Scene {
-  /** `observer>subject` pairs; a trailing `!` terminates. */
+  /** `observer>subject` pairs. A trailing `!` marks the subject as terminated rather than unreachable. */
   readonly silent?: readonly string[]
   /** All members by default. */
   readonly seen?: readonly string[]

@@ -1,6 +1,6 @@
 /*
- * Defects of the predecessor that concern members (peers-and-rules 1.1.8: 6 and 9). Each test shows the right
- * behaviour here, and that the defective rule fails on the same history.
+ * Guards against membership bugs in the predecessor project (peers-and-rules 1.1.8, items 6 and 9). Each test checks
+ * the correct behavior and shows that the buggy logic fails on the same history.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -11,7 +11,7 @@ import { SimulatedMesh, addressOf as simulatedAddressOf } from '../support/simul
 import { member, stateOf } from './agreement-scenes.ts'
 import { Stage } from './swim-stage.ts'
 
-test('defect 6: a removed member does not come back through the list of a peer that missed the removal', () => {
+test('bug 6: a removed member is not resurrected by a peer that missed the removal', () => {
   const stale = stateOf([member('a1'), member('a2'), member('a3')])
   const fresh = stateOf([member('a1'), member('a2')], {
     removals: { a3: { birth: 1, removedWallMs: 5, address: 'gone:1', hasLeft: false } },
@@ -19,14 +19,14 @@ test('defect 6: a removed member does not come back through the list of a peer t
   for (const merged of [merge(fresh, stale), merge(stale, fresh)]) {
     assert.deepEqual([...merged.members.keys()], ['a1', 'a2'])
   }
-  // Its next process is still admitted.
+  // The member's next generation is still admitted.
   assert.ok(merge(fresh, stateOf([member('a3', 'joining', { birth: 2 })])).members.has('a3'))
-  // The defect: unknown ids are always added, and removed members are not remembered.
+  // The original bug: unknown ids are always added, and removals are not recorded.
   const accepted = new Map([...fresh.members, ...stale.members])
   assert.ok(accepted.has('a3'))
 })
 
-test('defect 6: a suspicion does not change the incarnation of a member, so that the member can refute it', () => {
+test("bug 6: a suspicion does not change a member's incarnation, so the member can refute it", () => {
   const stage = Stage.among(2)
   stage.hear('n2', [SUSPECT, 'n1', 1000, 0, 'n2'])
   stage.pass(60_000)
@@ -40,12 +40,11 @@ test('defect 6: a suspicion does not change the incarnation of a member, so that
     liveness: 'dead' as const,
   })
   assert.equal(supersedes('alive', 1000, 1, accused(0)), true, 'its first refutation counts')
-  // The defect: observers increase the incarnation of the suspected member. Its own next message then counts as
-  // outdated.
+  // The original bug: observers increment the suspect's incarnation, so its own next message is treated as stale.
   assert.equal(supersedes('alive', 1000, 1, accused(1)), false)
 })
 
-test('defect 9: nine dead members do not delay the detection of a tenth', () => {
+test('bug 9: nine dead members do not delay the detection of a tenth', () => {
   const mesh = new SimulatedMesh({ seed: 3, size: 20, isGrown: true })
   mesh.world.run(5000)
   for (let dead = 11; dead < 20; dead++) mesh.crash(dead)
@@ -56,7 +55,7 @@ test('defect 9: nine dead members do not delay the detection of a tenth', () => 
   const isFound = (): boolean => survivors.every(({ life }) => life.swim.get(id)?.liveness !== 'alive')
   assert.ok(mesh.world.runUntil(isFound, 60_000))
   const foundMs = mesh.world.nowMs - atMs
-  // The defect: every tick probes all peers one after another, and asks three relays one after another about each.
+  // The original bug: every tick probes all peers serially, trying three relays serially for each.
   const serialMs = 10 * (500 + 3 * 500)
   assert.ok(
     foundMs < serialMs,

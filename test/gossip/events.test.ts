@@ -47,7 +47,7 @@ test('a disposed subscription gets no more events, and disposing it again has no
   assert.equal(bus.subscriberCount, 0)
 })
 
-test('a subscription ends with the block that uses it', () => {
+test('a subscription is disposed at the end of its `using` block', () => {
   const bus = new EventBus<number>()
   const heard: number[] = []
   {
@@ -81,7 +81,7 @@ test('a listener can dispose itself while it is called, and no other is skipped'
   assert.deepEqual(heard, ['once 1', 'always 1', 'always 2'])
 })
 
-test('a listener that another one adds gets events from the next one on', () => {
+test('a listener added by another listener starts with the next event', () => {
   const bus = new EventBus<number>()
   const heard: number[] = []
   const adder = bus.subscribe(() => {
@@ -131,7 +131,7 @@ test('a throwing listener or filter is reported and counted, and does not stop o
   assert.equal(bus.counters.listenerErrors, 2)
 })
 
-test('an error of the error handler goes to the emitter, and the bus still works', () => {
+test('an exception in the error handler propagates to the emitter, and the bus still works', () => {
   const bus = new EventBus<number>({
     onListenerError() {
       throw new Error('again')
@@ -146,7 +146,7 @@ test('an error of the error handler goes to the emitter, and the bus still works
   assert.equal(bus.counters.emitted, 2)
 })
 
-test('more subscribers than the limit are refused with a reason, and there is room after a disposal', () => {
+test('subscribers beyond the limit are refused with a reason, and disposal frees capacity', () => {
   const bus = new EventBus<number>({ subscribersCountMax: 2 })
   const first = bus.subscribe(() => {})
   bus.subscribe(() => {})
@@ -158,7 +158,7 @@ test('more subscribers than the limit are refused with a reason, and there is ro
   assert.equal(SUBSCRIBERS_COUNT_MAX, 1024)
 })
 
-test('an endless loop of events is stopped, and the bus keeps working', () => {
+test('an infinite event cycle is stopped, and the bus keeps working', () => {
   const bus = new EventBus<number>()
   let isEcho = true
   let heardCount = 0

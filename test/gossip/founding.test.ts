@@ -1,4 +1,4 @@
-// Which node may found a mesh, and when: one at a time, and of evicted members only a majority.
+// Tests which node may bootstrap a mesh, and when. Nodes bootstrap one at a time, and evicted members need a majority.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -26,8 +26,8 @@ function givenUp(state = FORMER): Founding {
 }
 
 /**
- * When founding is due, checked ten times a second; Infinity if never within a while. `idle`: the nodes that report
- * all the time that they are in no mesh.
+ * Returns the time at which bootstrap becomes due, polling every 100 ms, or Infinity on timeout. `idle` lists the nodes
+ * that continuously report not being in a mesh.
  */
 function dueMs(founding: Founding, sight: Partial<Sight>, idle: readonly string[] = []): number {
   for (let nowMs = 0; nowMs < 20 * refoundAfterMs; nowMs += 100) {
@@ -50,7 +50,7 @@ const SIGHT: Sight = {
 const SEEDS = ['a', 'b', 'c']
 const NEVER = Number.POSITIVE_INFINITY
 
-/** When each of three seeds would found a mesh if only `present` are up; all report that they are in none. */
+/** Returns when each of three seeds would bootstrap if only `present` are running and none is in a mesh. */
 function founders(present: readonly string[], firstOf: (id: string) => string): Record<string, number> {
   const due = present.map((selfId) => {
     const sight = { selfId, isFirstSeed: firstOf(selfId) === selfId, aliveIds: present, seedIds: present }
@@ -59,14 +59,14 @@ function founders(present: readonly string[], firstOf: (id: string) => string): 
   return Object.fromEntries(due)
 }
 
-test('if all seeds are up and in no mesh, the one with the lowest address founds one soon, whatever the order of their lists', () => {
+test('if all seeds are up and unjoined, the lowest address bootstraps promptly, regardless of seed list order', () => {
   const { a, b, c } = founders(SEEDS, (id) => id)
   assert.equal(a, seedsHeardMs)
   assert.ok(b! > 2 * seedTimeoutMs - 1 && c! > b!, 'the others only if it does not')
   assert.deepEqual(founders(SEEDS, () => 'c').a, seedsHeardMs)
 })
 
-test('if the first seed is down, a majority of the others founds a mesh, and a minority does not', () => {
+test('if the first seed is down, a majority can bootstrap but a minority cannot', () => {
   assert.deepEqual(
     founders(['b', 'c'], () => 'a'),
     { b: seedTimeoutMs, c: 2 * seedTimeoutMs },
@@ -77,14 +77,14 @@ test('if the first seed is down, a majority of the others founds a mesh, and a m
   )
 })
 
-test('one of three seeds never founds a mesh alone, not even the first', () => {
+test('one of three seeds never bootstraps alone, not even the first', () => {
   assert.deepEqual(
     founders(['a'], () => 'a'),
     { a: NEVER },
   )
 })
 
-test('a node without other seeds listens for a moment, and one with a name in DNS waits for the expected nodes', () => {
+test('a node without other seeds listens briefly, and one with a DNS seed waits for the expected nodes', () => {
   const due = (sight: Partial<Sight>) => dueMs(new Founding(MEMBERSHIP_TIMINGS), sight, SEEDS)
   assert.equal(due({ seedsCount: 1 }), Math.ceil(loneMs / 100) * 100)
   assert.equal(due({ seedsCount: 1, expectedCount: 3 }), NEVER)
@@ -92,12 +92,12 @@ test('a node without other seeds listens for a moment, and one with a name in DN
   assert.equal(due({ aliveIds: SEEDS, seedIds: SEEDS, expectedCount: 3 }), seedsHeardMs)
 })
 
-test('all seeds together found nothing for a while after they have heard a member', () => {
+test('seeds delay bootstrap after contact from a member, even if all seeds are present', () => {
   const sight = { aliveIds: SEEDS, seedIds: SEEDS, memberHeardMs: 500 }
   assert.equal(dueMs(new Founding(MEMBERSHIP_TIMINGS), sight, SEEDS), 500 + desertedMsMax)
 })
 
-test('if all members of a dissolved mesh are there and in no mesh, they found it again at once, one after the other', () => {
+test('if all members of a dissolved mesh are present and unjoined, they may bootstrap promptly, at staggered times', () => {
   const aliveIds = ['a', 'b', 'c', 'd']
   const [first, second] = ['a', 'b'].map((selfId) => dueMs(givenUp(), { selfId, aliveIds }, aliveIds))
   assert.equal(first, seedsHeardMs)
@@ -110,7 +110,7 @@ test('a forgotten member is not waited for', () => {
   assert.equal(dueMs(founding, {}), seedsHeardMs)
 })
 
-test('only seeds found a mesh, however long there is no reply', () => {
+test('only seeds bootstrap a mesh, however long there is no reply', () => {
   const others = { selfId: 'x', aliveIds: ['a', 'b', 'x'], seedIds: ['a', 'b'], seedsCount: 2 }
   assert.equal(dueMs(new Founding(MEMBERSHIP_TIMINGS), others, ['a', 'b']), NEVER)
 })
@@ -129,7 +129,7 @@ test('seeds wait for a node that may be in a mesh', () => {
   )
 })
 
-test('evicted members wait for different times before they found a mesh, the first seed the shortest', () => {
+test('evicted members stagger their bootstrap delays, with the shortest for the first seed', () => {
   const aliveIds = ['a', 'b', 'c', 'd']
   const due = aliveIds.map((selfId) => dueMs(givenUp(), { selfId, isFirstSeed: selfId === 'a', aliveIds }))
   assert.deepEqual(
@@ -138,7 +138,7 @@ test('evicted members wait for different times before they found a mesh, the fir
   )
 })
 
-test('half of the members of a dissolved mesh found nothing, and the wait begins when a majority is there', () => {
+test('half the members of a dissolved mesh cannot bootstrap, and the delay starts once a majority is present', () => {
   const founding = givenUp()
   const half = { selfId: 'a', isFirstSeed: true, aliveIds: ['a', 'b'] }
   const most = { ...half, aliveIds: ['a', 'b', 'c'] }
@@ -149,7 +149,7 @@ test('half of the members of a dissolved mesh found nothing, and the wait begins
   assert.equal(founding.isDue(laterMs - 1000 + refoundAfterMs, { ...SIGHT, ...most }), true)
 })
 
-test('later members, and those that were never up, do not count for the majority', () => {
+test('later members and members that were never up do not count toward the majority', () => {
   const aliveIds = ['a', 'b', 'x', 'y', 'z']
   assert.equal(dueMs(givenUp(), { selfId: 'a', isFirstSeed: true, aliveIds }), Number.POSITIVE_INFINITY)
   const joining = ['x', 'y', 'z'].map((id) => member(id, { status: 'weakly-up', upNumber: 0 }))
@@ -157,7 +157,7 @@ test('later members, and those that were never up, do not count for the majority
   assert.equal(dueMs(former, { selfId: 'a', isFirstSeed: true, aliveIds }), Number.POSITIVE_INFINITY)
 })
 
-test('an evicted member founds nothing before a majority of the others is there and in no mesh', () => {
+test('an evicted member does not bootstrap until a majority of the others is present and unjoined', () => {
   const ups = ['a', 'b'].map((id) => member(id))
   const downs = ['c', 'd', 'e'].map((id) => member(id, { status: 'down' }))
   const sight = { selfId: 'c', isFirstSeed: true, aliveIds: ['c', 'd', 'e', 'a'] }
@@ -166,7 +166,7 @@ test('an evicted member founds nothing before a majority of the others is there 
   assert.equal(dueMs(givenUp(stateOf(...ups, ...downs)), all), refoundAfterMs)
 })
 
-test('a mesh without a member that is up counts as ended for nodes that wait to join it', () => {
+test('nodes waiting to join treat a mesh with no up member as dissolved', () => {
   const founding = new Founding(MEMBERSHIP_TIMINGS)
   const members = [
     member('a', { status: 'down' }),
@@ -191,7 +191,7 @@ test('a mesh without a member that is up counts as ended for nodes that wait to 
   assert.equal(isOverAt(19 * desertedMsMax, stateOf()), false, 'there is no mesh')
 })
 
-test('an ended mesh is not revived by the state of waiting nodes, unless it has changed since', () => {
+test('a dissolved mesh is not revived by state from waiting nodes, unless it has changed since', () => {
   const members = [member('a', { status: 'down' }), member('b', { status: 'leaving' }), member('c')]
   const state = stateOf(...members)
   const founding = new Founding(MEMBERSHIP_TIMINGS)

@@ -1,6 +1,6 @@
 /*
- * The heartbeat monitor, case by case as in the second document: construction, start and stop, registration,
- * heartbeats, timeouts, revival, callbacks, configuration, and two connected nodes. Time is a number.
+ * Tests the heartbeat monitor with a fake clock: construction, start and stop, registration, heartbeats, timeouts,
+ * revival, callbacks, configuration, and two connected nodes.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -17,7 +17,7 @@ import { SimulatedWorld } from '../support/simulated-world.ts'
 
 const A = { clusterName: 'c1', nodeId: 'a' }
 
-/** A clock that the test sets, and a heartbeat port that records. */
+/** A manually advanced clock that also records sent heartbeats. */
 class HandClock implements MonitorPorts {
   nowMs = 1000
   onMissed = (_id: string): void => {}
@@ -100,7 +100,7 @@ test('the default timeouts are one, three, five and ten seconds', () => {
 
 // Start and stop
 
-test('a started monitor sends a heartbeat at once and then at every interval, on the channel of its node', () => {
+test("a started monitor sends a heartbeat immediately and then every interval, on its node's channel", () => {
   const { monitor, clock } = monitorOf()
   monitor.start()
   clock.advance(3500)
@@ -146,7 +146,7 @@ test('registering a peer emits peer_joined, marks its replica alive, and is coun
   assert.equal(monitor.peer('b')?.endpoint, 'h:1')
 })
 
-test('registering a known peer, the own id or a malformed id changes nothing', () => {
+test('registering a known peer, the local id or a malformed id changes nothing', () => {
   const { monitor, events } = monitorOf()
   monitor.registerPeer('b', 'h:1')
   assert.equal(monitor.registerPeer('b', 'h:2'), false)
@@ -187,7 +187,7 @@ test('a heartbeat refreshes a known peer, and its endpoint only if it contains o
   assert.equal(monitor.peer('b')?.endpoint, 'h:2')
 })
 
-test('own heartbeats and those of another cluster are ignored and counted separately', () => {
+test('heartbeats from self and from other clusters are ignored and counted separately', () => {
   const { monitor, events } = monitorOf()
   assert.equal(monitor.onHeartbeat('c1', 'a', 'h:1'), 'ignored')
   assert.equal(monitor.onHeartbeat('c2', 'b', 'h:1'), 'ignored')
@@ -241,7 +241,7 @@ test('one scan after a long silence emits suspect, dead and evicted, in this ord
   assert.deepEqual(events, ['peer_joined b', 'peer_suspect b', 'peer_dead b', 'peer_evicted b'])
 })
 
-test('if the clock is behind the last heartbeat, the peer counts as just heard', () => {
+test('if the clock is behind the last heartbeat, the peer counts as just seen', () => {
   const { monitor, clock, events } = monitorOf()
   monitor.registerPeer('b', 'h:1')
   monitor.scan(clock.nowMs - 50_000)
@@ -249,7 +249,7 @@ test('if the clock is behind the last heartbeat, the peer counts as just heard',
   assert.deepEqual(events, ['peer_joined b'])
 })
 
-test('a peer in another data centre gets every third heartbeat, and can be silent for ten seconds', () => {
+test('a peer in another data center gets every third heartbeat, and may be silent for ten seconds', () => {
   const { clock, events, monitor } = monitorOf()
   monitor.registerPeer('b', 'h:1')
   monitor.registerPeer('far', 'h:2')
@@ -283,7 +283,7 @@ test('each missed heartbeat is counted and reported once', () => {
 
 // Revival
 
-test('a heartbeat revives a suspect or dead peer, emits an event, and resets its silence', () => {
+test('a heartbeat revives a suspect or dead peer, emits an event, and resets its last-seen time', () => {
   const { monitor, clock, replica, events } = monitorOf()
   monitor.registerPeer('b', 'h:1')
   monitor.scan(clock.nowMs + 3000)
@@ -309,7 +309,7 @@ test('a heartbeat revives a suspect or dead peer, emits an event, and resets its
 
 // Event callbacks
 
-test('callbacks are numbered from one, get events with their time, and none after their removal', () => {
+test('callbacks are numbered from one and receive timestamped events until removed', () => {
   const { clock, monitor } = monitorOf()
   const heard: MembershipEvent[] = []
   const callbackId = monitor.addCallback((event) => heard.push(event))

@@ -19,7 +19,7 @@ test('phi is the negative logarithm of the probability of a later heartbeat: one
   near(phi(900, 1000, 100), 0.07503, 1e-5)
 })
 
-test('phi grows with the silence, from zero to certainty, without a jump between its branches', () => {
+test('phi grows with time since the last heartbeat, and is continuous across its branches', () => {
   near(phi(0, 4000, 100), 0, 1e-12)
   near(phi(1000.0001, 1000, 100), phi(999.9999, 1000, 100), 1e-5)
   let last = 0
@@ -31,7 +31,7 @@ test('phi grows with the silence, from zero to certainty, without a jump between
   assert.equal(phi(1e9, 1000, 100), Number.POSITIVE_INFINITY)
 })
 
-test('the history has the mean and deviation of its last gaps only', () => {
+test('the history computes mean and deviation over the most recent intervals only', () => {
   const history = new GapHistory(8)
   for (const gapMs of [1e6, 5e5, 2, 4, 4, 4, 5, 5, 7, 9]) history.add(gapMs)
   assert.equal(history.count, 8)
@@ -39,7 +39,7 @@ test('the history has the mean and deviation of its last gaps only', () => {
   assert.equal(history.stdDeviationMs, 2)
 })
 
-test('the defaults are Akka: threshold 8, 1000 samples, 100 ms, a pause of 3 s, a first guess of 1 s', () => {
+test('defaults match Akka: threshold 8, 1000 samples, 100 ms minimum deviation, 3 s pause, 1 s initial estimate', () => {
   assert.deepEqual(PHI_DEFAULTS, {
     threshold: 8,
     samplesCountMax: 1000,
@@ -61,7 +61,7 @@ test('before the first interval the estimate is used: mean 1 s, deviation a quar
   assert.equal(detector.isAvailable(4000 + 5.23 * 250), false)
 })
 
-test('regular heartbeats reach the minimum of the deviation: after 4.5 s of silence the peer is unavailable', () => {
+test('regular heartbeats hit the minimum deviation: the peer is unavailable after 4.5 s of silence', () => {
   const detector = new PhiDetector()
   for (let beat = 0; beat <= 1500; beat++) detector.onBeat(beat * 1000)
   assert.equal(detector.samplesCount, 1000)
@@ -123,7 +123,7 @@ function senderOf() {
   return { sender, reported, requests }
 }
 
-test('the sender pings each watched peer at each interval and reports a silence and its end once each', () => {
+test('the sender pings each watched peer every interval, and reports failure and recovery once each', () => {
   const { sender, reported, requests } = senderOf()
   sender.watch(['b', 'c'])
   for (let second = 0; second < 60; second++) {
@@ -152,7 +152,7 @@ test('a peer that never replies is detected', () => {
   assert.deepEqual(reported, ['b unavailable'])
 })
 
-test('replies of unknown peers, repeated ones and those without a request are ignored and counted', () => {
+test('replies from unknown peers, duplicates and unsolicited replies are ignored and counted', () => {
   const { sender } = senderOf()
   sender.watch(['b'])
   sender.onAnswer('b', 1, 0)

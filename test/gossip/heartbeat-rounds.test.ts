@@ -31,7 +31,7 @@ test('in one round each peer gets exactly one heartbeat, in an order that differ
   assert.ok(orders.size > 45)
 })
 
-test('peers can be added and removed during a round without a second or a missing heartbeat', () => {
+test('adding and removing peers during a round causes no duplicate or missed heartbeats', () => {
   for (let seed = 0; seed < 200; seed++) {
     const { rounds, peers, rng } = roundsOf(12, seed)
     const served = new Map(rounds.next(5).map((peer) => [peer, 1]))

@@ -6,7 +6,7 @@ import { compareOnRing, ringHash, ringOrder, watchedBy } from '../../gossip/hear
 
 const everyone = () => true
 
-test('the hash is FNV-1a, with the vectors of its authors', () => {
+test('the hash matches the FNV-1a reference test vectors', () => {
   assert.equal(ringHash(''), 0x811c9dc5)
   assert.equal(ringHash('a'), 0xe40c292c)
   assert.equal(ringHash('foobar'), 0xbf9cf968)
@@ -21,7 +21,7 @@ test('the order of the ring does not depend on the order of the ids, and equal h
   assert.deepEqual(ringOrder(ids), [...ids].sort(compareOnRing))
 })
 
-test('a member watches the next reachable ones clockwise, also over the end of the ring', () => {
+test('a member watches the next reachable members clockwise, wrapping around the ring', () => {
   const ids = ringOrder(['n1', 'n2', 'n3', 'n4', 'n5', 'n6'])
   assert.deepEqual(watchedBy(ids[4]!, ids, everyone, 3), [ids[5], ids[0], ids[1]])
 })
@@ -40,7 +40,7 @@ test('no member watches itself or another one twice, and an empty ring has no wa
   assert.deepEqual(watchedBy('me', [], everyone, 9), [])
   assert.deepEqual(watchedBy('me', ['me'], everyone, 9), [])
   assert.deepEqual(watchedBy('me', ringOrder(['me', 'a', 'b']), everyone, 0), [])
-  // A node that is not on the ring watches from the place where it would be.
+  // A node that is not on the ring watches from the position it would occupy.
   const ids = ringOrder(['a', 'b', 'c', 'd'])
   const next = ids.find((id) => compareOnRing(id, 'me') > 0) ?? ids[0]
   assert.equal(watchedBy('me', ids, everyone, 1)[0], next)
@@ -68,7 +68,7 @@ test('each member is watched by at least `count` others, or by all if there are 
   )
 })
 
-test('each member is watched by at least `count` reachable ones if there are as many, however many are silent', () => {
+test('each member has at least `count` reachable watchers if that many exist, however many are unreachable', () => {
   fc.assert(
     fc.property(ringArbitrary, ({ ids, silentBits, count }) => {
       const ring = ringOrder(ids)

@@ -1,5 +1,6 @@
 /*
- * Gossip reaches every member only with high probability (SWIM 4.1). The agreement may know a member that SWIM has missed.
+ * Tests recovery when the agreed membership includes a member that SWIM has missed. This can happen because gossip
+ * reaches every member only with high probability (SWIM 4.1).
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -11,7 +12,7 @@ import { SimulatedWorld } from '../support/simulated-world.ts'
 const SLOW = { probeIntervalMs: 3_600_000, pushPullIntervalMs: 3_600_000, pauseMs: 7_200_000 }
 
 // Guards gossip/life.ts: a member requests the member list of each agreed member that SWIM does not know.
-test('SWIM soon knows an agreed member that all gossip has missed', () => {
+test('SWIM quickly discovers an agreed member after missing all gossip about it', () => {
   // Gossip travels by datagram, so none arrives.
   const world = new SimulatedWorld({ seed: 1, links: { areDatagramsBlocked: true } })
   const members = [0, 1, 2].map((index) => {

@@ -1,7 +1,7 @@
 /*
- * The nineteen split-brain cases of atomr with its own rules, each with its edge cases.
+ * Tests atomr's 19 split-brain cases and their edge cases under atomr's rules.
  *
- * `compat: 'atomr'` follows the tables of atomr, including their defects. Ids are used as addresses.
+ * `compat: 'atomr'` follows atomr's decision tables, including their bugs. Ids are used as addresses.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -195,7 +195,7 @@ test('atomr: without a fixed result a tie needs the lease, and a majority does n
   assert.equal(decided('a b | c', settings), 'down-unreachable c')
 })
 
-test('atomr: reports of any observer count, also about the deciding node', () => {
+test('atomr: reports from any observer count, including reports about the deciding node', () => {
   const view = viewOf(stateOf(viewOfLinks('a b c', 'b>a stranger>c', 'a b c')), 'a', 'atomr')
   assert.deepEqual(
     view.members.map((member) => member.isReachable),
@@ -229,7 +229,7 @@ test('atomr runtime: healing clears the timer', () => {
   assert.equal(said(resolver.onTick(viewOfText('a b | c'), 40_000, false)), 'down-unreachable c')
 })
 
-test('atomr runtime: the loss and the return of the quorum are each reported once', () => {
+test('atomr runtime: quorum loss and recovery are each reported once', () => {
   const reported: string[] = []
   const resolver = new SplitBrainResolver(
     atomr({ strategy: 'static-quorum', quorumSize: 3, stableAfterMs: 0 }),

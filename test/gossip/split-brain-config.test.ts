@@ -1,6 +1,6 @@
 /*
- * Settings from the options of an operator, and explanations of decisions. Invalid options get a helpful error, and
- * an explanation always matches the decision.
+ * Tests split-brain option parsing and decision explanations. Invalid options must produce a helpful error, and an
+ * explanation must always match the decision.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -22,7 +22,7 @@ function errorsOf(options: SplitBrainOptions): string {
   return parsed.errors.join('\n')
 }
 
-test('the default is keep-majority with the rules of Pekko', () => {
+test("the default is keep-majority with Pekko's rules", () => {
   assert.deepEqual(settingsOf({}), PEKKO_DEFAULTS)
   assert.deepEqual(settingsOf({ compat: 'atomr' }), ATOMR_DEFAULTS)
 })
@@ -71,7 +71,7 @@ test('every strategy can be set, with all its options', () => {
   )
 })
 
-test('down-all-when-unstable is on, off or a time; flags accept their usual spellings', () => {
+test('down-all-when-unstable is on, off or a duration; flags accept their usual spellings', () => {
   assert.equal(settingsOf({ 'down-all-when-unstable': 'on' }).downAllWhenUnstableMs, 'derived')
   assert.equal(settingsOf({ 'down-all-when-unstable': 'off' }).downAllWhenUnstableMs, 0)
   assert.equal(settingsOf({ 'down-all-when-unstable': '25s' }).downAllWhenUnstableMs, 25_000)
@@ -150,7 +150,7 @@ test('role weights beyond the limit are refused', () => {
   settingsOf({ ...options, 'role-weights': roles.slice(1).join(',') })
 })
 
-test('each strategy has a row in the table, and every option a row and a strategy', () => {
+test('every strategy and option has a definition, and every option belongs to a strategy', () => {
   assert.equal(new Set(STRATEGY_NAMES).size, 8)
   const owned = new Set<string>(STRATEGIES.flatMap((row) => row.options))
   const common = ['active-strategy', 'compat', 'stable-after', 'down-all-when-unstable']
@@ -203,7 +203,7 @@ test('an explanation covers ties, edge cases, indirect connections, the lease an
   assert.match(half, /Indirectly connected: [cd], [cd]\nDecision: down-indirectly-connected, 2 go down/)
 })
 
-test('an explanation with the rules of atomr shows both sides', () => {
+test("an explanation under atomr's rules shows both sides", () => {
   const words = explain(viewOfText('a b/leaving c/down | d'), atomr({ strategy: 'keep-majority' }), 0, {
     decidesAtMs: 0,
     downsAllAtMs: undefined,
@@ -218,7 +218,7 @@ test('an explanation with the rules of atomr shows both sides', () => {
   )
 })
 
-test('the explanation is short for a mesh without a split, for an unknown member and for a large mesh', () => {
+test('the explanation is short for an unpartitioned mesh, an unknown member and a large mesh', () => {
   assert.match(explain(viewOfText('a b'), pekko({}), 0), /Decision: nothing to decide/)
   assert.match(explain({ ...viewOfText('a b'), selfId: 'z' }, pekko({}), 0), /^z is not a member/)
   const names = Array.from({ length: 1000 }, (_, index) => `n${index}`)

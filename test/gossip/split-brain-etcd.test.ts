@@ -104,7 +104,7 @@ test('etcd grants the lease to one holder at a time, each time with a higher epo
   assert.deepEqual(b.counters.denied, 1)
 })
 
-test('the holder gets the lease again with the same epoch, also after its own crash', {
+test('the holder reacquires the lease with the same epoch, even after crashing', {
   skip,
 }, async () => {
   const key = freshKey()
@@ -139,7 +139,7 @@ test('a lease that is not renewed expires, and another node can get it', { skip 
   assert.equal((await renew(first, epoch)).isHeld, false)
 })
 
-test('deleting the key ends the hold, even if the etcd lease is still valid', { skip }, async () => {
+test('deleting the key revokes ownership, even if the etcd lease is still valid', { skip }, async () => {
   const key = freshKey()
   const lease = new EtcdLease({ endpoints: [endpoint], key })
   const { epoch } = await acquire(lease, 'a/1', 60_000)
@@ -201,7 +201,7 @@ test('malformed replies count as `not held`, and their grant is revoked', async 
   }
 })
 
-test('a transaction whose reply was lost is recognised as the own one at the next endpoint', async () => {
+test('after a lost reply, the client recognizes its own transaction at the next endpoint', async () => {
   const entry = { value: Buffer.from('a/1').toString('base64'), lease: '77', create_revision: '5' }
   let txns = 0
   const paths: string[] = []
@@ -235,7 +235,7 @@ const BAD_SERVERS: Readonly<Record<string, RequestListener>> = {
 }
 
 for (const [name, listener] of Object.entries(BAD_SERVERS)) {
-  test(`a server that ${name} gives no lease, in time and without an exception`, async () => {
+  test(`lease acquisition fails in time and without throwing if the server ${name}`, async () => {
     await serving(listener, async (url) => {
       const lease = new EtcdLease({ endpoints: [url], key: 'k', requestMsMax: 200 })
       assert.deepEqual(await acquire(lease, 'a/1', 1000), { isHeld: false, epoch: 0 })
@@ -261,7 +261,7 @@ test('requests above a limit are refused without asking etcd', async () => {
   )
 })
 
-test('a result is never delivered inside the call, and a wrong number of endpoints is refused', async () => {
+test('results are never delivered synchronously, and an invalid endpoint count is refused', async () => {
   const lease = new EtcdLease({ endpoints: ['not a url'], key: 'k' })
   let isInside = true
   const replied = new Promise<boolean>((resolve) => lease.acquire('a', 1, () => resolve(isInside)))

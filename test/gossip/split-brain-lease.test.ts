@@ -1,8 +1,8 @@
 /*
- * The strategy lease-majority: the lease service in memory, the lease held by one node, and resolvers that request
- * it.
+ * Tests the lease-majority strategy: the in-memory lease service, the lease holder, and resolvers that request the
+ * lease.
  *
- * The world is a clock and a list of later events; replies can be late or lost.
+ * The simulation consists of a fake clock and an event queue. Replies can be delayed or lost.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -52,7 +52,7 @@ class Node {
   }
 }
 
-/** Lost requests, delays of replies and so on, which the test changes as it runs. */
+/** Fault settings (lost messages, reply delay) that a test can change as it runs. */
 function stormy(): { delayMs: number; isQuestionLost: boolean; isAnswerLost: boolean } {
   return { delayMs: 0, isQuestionLost: false, isAnswerLost: false }
 }
@@ -93,7 +93,7 @@ test('the lease service grants the lease to one holder at a time, each time with
   assert.deepEqual(lease.counters, { granted: 4, denied: 1, renewed: 1, released: 1, expired: 1 })
 })
 
-test('the larger side requests the lease at once and downs the other; the smaller one asks later and downs itself', () => {
+test('the larger side requests the lease immediately and downs the other; the smaller requests it later and downs itself', () => {
   const world = new World()
   const lease = leaseIn(world)
   const large = new Node(world, lease)
@@ -154,7 +154,7 @@ test('a downed member that has restarted counts as removed', () => {
   assert.equal(lease.currentHolder(), undefined)
 })
 
-test('a second split while the lease is held is decided with the same epoch, without another request', () => {
+test('a second partition while the lease is held is resolved with the same epoch, without another request', () => {
   const world = new World()
   const lease = leaseIn(world)
   const node = new Node(world, lease)
@@ -221,7 +221,7 @@ test('a lease that cannot be renewed is lost when it expires', () => {
   assert.equal(node.resolver.counters.leasesLost, 1)
 })
 
-test('a split that changes or heals during the delay of the smaller side causes no request for the lease', () => {
+test("no lease is requested if the partition changes or heals during the smaller side's delay", () => {
   for (const sides of ['d e a b c', 'd e | a b c x']) {
     const world = new World()
     const node = new Node(world, leaseIn(world))
@@ -287,7 +287,7 @@ test('members that were downed or restarted during the request are not downed wi
   assert.equal(node.tick(21_000, 'a b x y | c/down d'), 'down-unreachable d')
 })
 
-test('an unstable split downs no member while the lease is being requested', () => {
+test('an unstable partition downs no member while the lease request is in flight', () => {
   const world = new World()
   const storm = stormy()
   const node = new Node(world, leaseIn(world, storm), { stableAfterMs: 2000, leaseAnswerMsMax: 60_000 })
@@ -306,7 +306,7 @@ test('lease-majority without a lease throws', () => {
   new SplitBrainResolver(atomr({ strategy: 'lease-majority', isLeaseAcquired: true }))
 })
 
-test('in a tie of atomr the lease decides which side survives', () => {
+test("under atomr's rules, the lease breaks a tie", () => {
   const world = new World()
   const lease = leaseIn(world)
   const sides = ['a b | c d', 'c d | a b'] as const

@@ -1,6 +1,6 @@
 /*
- * The split-brain rules of Pekko as a table: members that count, ties, edge cases, indirect connections, data
- * centres, roles. The default rules do what Pekko's DowningStrategy does.
+ * Table-driven tests of Pekko's split-brain rules: which members count, ties, edge cases, indirect connections, data
+ * centers and roles. The default rules match Pekko's DowningStrategy.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -244,7 +244,7 @@ test('Pekko: an unreachable member that has seen this version is downed together
   assert.equal(decided(viewOfLinks('a b c d', 'b>d', 'a b c'), pekko(majority)), 'down-unreachable d')
 })
 
-test('Pekko: with indirect connections beside a clean split, these members are downed and the rest is decided separately', () => {
+test('Pekko: indirectly connected members are downed, and a simultaneous clean partition is resolved separately', () => {
   const links = 'b>c c>b a>f b>f c>f d>f e>f a>g b>g c>g d>g e>g'
   const view = viewOfLinks('a b c d e f g', links, 'a b c d e')
   assert.equal(decided(view, pekko(majority)), 'down-indirectly-connected b c f g')
@@ -252,24 +252,24 @@ test('Pekko: with indirect connections beside a clean split, these members are d
   assert.equal(decided(few, pekko(majority)), 'down-indirectly-connected b c x')
 })
 
-test('Pekko: if the rest is not a clean split either, all members are downed', () => {
+test('Pekko: if the remainder is not a clean partition either, all members are downed', () => {
   const chain = viewOfLinks('a b c d e', 'a>b b>c', 'a')
   assert.equal(decided(chain, pekko(majority)), 'down-all b c d e a')
 })
 
-test('Pekko: too many members for the quorum down all, before indirect connections are considered', () => {
+test('Pekko: all members are downed if there are too many for the quorum, before indirect connections are considered', () => {
   const view = viewOfLinks('a b c d e', 'd>e e>d', 'a b c')
   assert.equal(decided(view, pekko({ strategy: 'static-quorum', quorumSize: 2 })), 'down-all b c d e a')
 })
 
-test('Pekko: with indirect connections lease-majority requests the lease at once, and a denial also downs the reachable members', () => {
+test('Pekko: with indirect connections, lease-majority requests the lease immediately, and a denial also downs reachable members', () => {
   assert.equal(
     decided(viewOfLinks('a b c d', 'c>d d>c', 'a b'), pekko({ strategy: 'lease-majority' })),
     'ask after 0, down-indirectly-connected c d, else down-reachable-and-indirectly-connected b c d a',
   )
 })
 
-test('Pekko: only members of the own data centre are counted and downed', () => {
+test('Pekko: only members of the local data center are counted and downed', () => {
   const east = 'a/dc-east b/dc-east c/dc-east'
   assert.equal(
     decided(`a/dc-east b/dc-east x/dc-west | c/dc-east y/dc-west z/dc-west`, pekko(majority)),
@@ -279,7 +279,7 @@ test('Pekko: only members of the own data centre are counted and downed', () => 
   assert.equal(decided('a x/dc-west | b c/dc-default d/dc-west', pekko(majority)), 'down-reachable a')
 })
 
-test('a view ignores reports of other data centres about the own one, of downed members, and about this node', () => {
+test('a view ignores reports from other data centers about the local one, from downed members, and about this node', () => {
   const line = 'a/dc-east b/dc-east c/dc-east/down x/dc-west'
   const view = viewOf(stateOf(viewOfLinks(line, 'x>b c>b b>a', 'a')), 'a')
   assert.deepEqual(

@@ -1,6 +1,6 @@
 /*
- * When the resolver decides: deadlines, unstable splits, the responsible node, and settings changed at run time. Time
- * is an argument, so every test is a list of ticks.
+ * Tests the timing of split-brain decisions: deadlines, unstable partitions, the responsible node, and runtime settings
+ * changes. Time is passed as an argument, so every test is a sequence of ticks.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -23,7 +23,7 @@ function ticks(
   return last
 }
 
-test('a split is decided once it was stable for stable-after', () => {
+test('a partition is resolved once it has been stable for stable-after', () => {
   const resolver = new SplitBrainResolver(settings)
   assert.equal(ticks(resolver, true, [0, 'a b c'], [5000, 'a b | c'], [24_999, 'a b | c']), 'nothing')
   assert.ok(!resolver.isStable(24_999))
@@ -61,16 +61,16 @@ test('old reports among a majority that is now cut off do not let a minority sur
   }
   const cut = 'a>c a>d a>e b>c b>d b>e'
   assert.equal(answerTo(cut, 'a b'), 'down-reachable b a')
-  // Reports of an earlier split, which c, d and e have withdrawn since, on the other side.
+  // Stale reports from an earlier partition, which c, d and e have since withdrawn on the other side.
   assert.equal(answerTo(`${cut} c>d d>c d>e e>d`, 'a b'), 'down-reachable b a')
-  // They really are indirectly connected: they have seen the present version.
+  // They really are indirectly connected: they have seen the current version.
   assert.equal(answerTo(`${cut} c>d d>c d>e e>d`, 'a b c d e'), 'down-indirectly-connected b c d e a')
   // Conflicting reports among reachable members are handled as before.
   assert.equal(answerTo('c>d d>c', 'a b c d e'), 'down-indirectly-connected c d')
   assert.equal(answerTo('c>d d>c', 'a b e'), 'down-indirectly-connected c d')
 })
 
-test('a decision does not wait for members that cannot change it, that need not see the version, or that are in another data centre', () => {
+test('a decision does not wait for members that cannot change it, need not see the version, or are in another data center', () => {
   for (const [sides, seen, answer] of [
     ['a b c d | e', 'a b c', 'down-unreachable e'],
     ['a | b c d e', 'a', 'down-reachable a'],
@@ -123,7 +123,7 @@ test('a restarted member that becomes up restarts the deadline', () => {
   assert.equal(resolver.counters.deadlineRestarts, 2)
 })
 
-test('a change in another data centre does not restart the deadline', () => {
+test('a change in another data center does not restart the deadline', () => {
   const resolver = new SplitBrainResolver(settings)
   ticks(resolver, true, [0, 'a b c x/dc-west'], [1000, 'a b x/dc-west | c'], [9000, 'a b | x/dc-west c'])
   assert.equal(resolver.counters.deadlineRestarts, 2)
@@ -139,7 +139,7 @@ test('a view with the same members is not examined again', () => {
   assert.equal(said(resolver.onTick(view, 20_000, true)), 'down-unreachable c')
 })
 
-test('a split that heals before the deadline is forgotten', () => {
+test('a partition that heals before the deadline is ignored', () => {
   const resolver = new SplitBrainResolver(settings)
   const steps = [
     [0, 'a b c'],
@@ -158,7 +158,7 @@ test('a node that is not responsible emits nothing, and decides as soon as it is
   assert.equal(ticks(resolver, true, [31_000, 'a b | c']), 'down-unreachable c')
 })
 
-test('after a decision the deadline restarts, so that it is not repeated at once', () => {
+test('the deadline restarts after a decision, so the decision is not immediately repeated', () => {
   const resolver = new SplitBrainResolver(settings)
   assert.equal(ticks(resolver, true, [0, 'a b | c'], [20_000, 'a b | c']), 'down-unreachable c')
   assert.equal(ticks(resolver, true, [21_000, 'a b | c'], [39_999, 'a b | c']), 'nothing')
@@ -172,7 +172,7 @@ test('a node that is not a member, or is down, decides nothing', () => {
   assert.equal(resolver.onTick(stranger, 120_000, true), undefined)
 })
 
-test('an unstable split downs all after 1.75 times stable-after, also on nodes that are not responsible', () => {
+test('an unstable partition downs all members after 1.75 times stable-after, even on non-responsible nodes', () => {
   const resolver = new SplitBrainResolver(settings)
   const sides = ['a b | c d', 'a b d | c'] as const
   let said35 = ''
@@ -180,13 +180,13 @@ test('an unstable split downs all after 1.75 times stable-after, also on nodes t
     said35 = ticks(resolver, false, [second * 1000, sides[second % 2]!])
     if (second < 36) assert.equal(said35, 'nothing', `second ${second}`)
   }
-  // The first change was at 1 s, so the unstable limit ends after 1 + 20 + 15 s.
+  // The first change was at 1 s, so the instability timeout fires at 1 + 20 + 15 s.
   assert.equal(said35, 'nothing')
   assert.equal(ticks(resolver, false, [36_001, sides[1]]), 'down-all b d c a')
   assert.equal(resolver.counters.unstableDecisions, 1)
 })
 
-test('the unstable limit starts with the first change after a stable state', () => {
+test('the instability timeout starts with the first change after a stable state', () => {
   const resolver = new SplitBrainResolver(settings)
   ticks(resolver, false, [0, 'a b c'], [1000, 'a b | c'], [10_000, 'a b c'])
   ticks(resolver, false, [30_000, 'a b | c'], [40_000, 'a | b c'], [50_000, 'a b | c'])
@@ -195,7 +195,7 @@ test('the unstable limit starts with the first change after a stable state', () 
   assert.equal(ticks(resolver, false, [65_001, 'a b | c']), 'down-all b c a')
 })
 
-test('the unstable limit restarts when all unreachable members are down or exiting', () => {
+test('the instability timeout restarts when all unreachable members are down or exiting', () => {
   const resolver = new SplitBrainResolver(settings)
   ticks(
     resolver,
@@ -209,7 +209,7 @@ test('the unstable limit restarts when all unreachable members are down or exiti
   assert.equal(ticks(resolver, false, [90_000, 'a b/exiting | c/down']), 'nothing')
 })
 
-test('the unstable limit restarts after twice stable-after without changes', () => {
+test('the instability timeout restarts after twice stable-after without changes', () => {
   const resolver = new SplitBrainResolver(pekko({ stableAfterMs: 5000, downAllWhenUnstableMs: 60_000 }))
   ticks(resolver, false, [0, 'a b c'], [1000, 'a b | c'], [11_000, 'a b | c'])
   assert.notEqual(resolver.deadlines().downsAllAtMs, undefined)
@@ -218,7 +218,7 @@ test('the unstable limit restarts after twice stable-after without changes', () 
   assert.equal(ticks(resolver, false, [70_000, 'a b | c']), 'nothing')
 })
 
-test('with down-all-when-unstable off, or without a strategy, an unstable split downs no member', () => {
+test('with down-all-when-unstable off or no strategy, an unstable partition downs no member', () => {
   for (const one of [pekko({ downAllWhenUnstableMs: 0 }), pekko({ strategy: 'none' })]) {
     const resolver = new SplitBrainResolver(one)
     for (let second = 1; second < 100; second++) {
@@ -228,14 +228,14 @@ test('with down-all-when-unstable off, or without a strategy, an unstable split 
   }
 })
 
-test('the default unstable limit is three quarters of stable-after, and at least four seconds', () => {
+test('the default instability timeout is three quarters of stable-after, and at least four seconds', () => {
   assert.equal(unstableLimitFor(20_000, settings), 15_000)
   assert.equal(unstableLimitFor(3000, settings), 4000)
   assert.equal(unstableLimitFor(20_000, pekko({ downAllWhenUnstableMs: 60_000 })), 60_000)
   assert.equal(unstableLimitFor(20_000, pekko({ downAllWhenUnstableMs: 0 })), 0)
 })
 
-test('the default of stable-after depends on the size of the mesh', () => {
+test('the default stable-after depends on mesh size', () => {
   const sizes = [1, 5, 6, 10, 20, 21, 50, 100, 101, 1000, 5000]
   assert.deepEqual(
     sizes.map((size) => stableAfterFor(size, PEKKO_DEFAULTS)),
@@ -247,7 +247,7 @@ test('the default of stable-after depends on the size of the mesh', () => {
   assert.equal(ticks(resolver, true, [7000, 'a b c | d e']), 'down-unreachable d e')
 })
 
-test('settings changed at run time apply to the present split, from the same start', () => {
+test('runtime settings changes apply to the current partition without resetting its start time', () => {
   const resolver = new SplitBrainResolver(settings)
   assert.equal(ticks(resolver, true, [0, 'a b | c'], [10_000, 'a b | c']), 'nothing')
   resolver.configure(pekko({ strategy: 'static-quorum', quorumSize: 3, stableAfterMs: 11_000 }))
@@ -255,7 +255,7 @@ test('settings changed at run time apply to the present split, from the same sta
   assert.equal(ticks(resolver, true, [11_000, 'a b | c']), 'down-reachable b a')
 })
 
-test('the loss and the return of the quorum are reported once each, if this node is among the downed', () => {
+test('quorum loss and recovery are each reported once if this node is among the downed members', () => {
   const reported: string[] = []
   const ports = {
     onQuorumLost: () => reported.push('lost'),

@@ -1,8 +1,8 @@
 /*
- * Split-brain scenes: members written as a line of text, views of them, and short settings.
+ * Compact text notation for partition views, plus settings helpers, for the split-brain tests.
  *
- * `a b* c/leaving | d e/joining#0` shows which members the first one can reach and which it cannot, so that a test is
- * one sentence and two lines.
+ * In `a b c/leaving | d e/joining#0`, the first member can reach the members left of the bar but not those to its
+ * right.
  */
 import type { MemberStatus, MeshState, ReachabilityRecord } from '../../gossip/agreement/mesh-state.ts'
 import { decide } from '../../gossip/split-brain/decide.ts'
@@ -21,8 +21,8 @@ const STATUSES: readonly MemberStatus[] = [
 ]
 
 /**
- * One member: `id`, then any number of `/status` or `/role`, then `#upNumber`. By default it is up, and its up-number
- * is its place in the line, or 0 if it has not been up. Its address is `id:7000`.
+ * Parses one member: `id`, then any number of `/status` or `/role`, then `#upNumber`. The status defaults to up. The
+ * up-number defaults to the position in the line, or 0 if the member has never been up. The address is `id:7000`.
  */
 export function memberOf(text: string, place: number, isReachable: boolean): ViewedMember {
   const [words = '', number] = text.split('#')
@@ -35,8 +35,8 @@ export function memberOf(text: string, place: number, isReachable: boolean): Vie
 }
 
 /**
- * `reachable | unreachable`; the first member is the one that decides, and all reachable ones report all others as
- * unreachable.
+ * Parses `reachable | unreachable`. The first member makes the decision, and every reachable member reports all those
+ * on the right as unreachable.
  */
 export function viewOfText(text: string): PartitionView {
   const [here = '', there = ''] = text.split('|')
@@ -94,7 +94,7 @@ export function atomr(settings: Partial<SplitBrainSettings>): SplitBrainSettings
   return { ...ATOMR_DEFAULTS, ...settings }
 }
 
-/** `action: ids`, and for the lease `ask after ms, action: ids, else action: ids`. */
+/** Formats the decision as `action ids`, or with a lease as `ask after ms, action ids, else action ids`. */
 export function decided(text: string | PartitionView, settings: SplitBrainSettings): string {
   return said(decide(typeof text === 'string' ? viewOfText(text) : text, settings))
 }

@@ -1,11 +1,14 @@
 /*
- * At most one side survives: 100,000 random meshes split into sides, for every strategy that promises it, with both
- * sets of rules.
+ * Checks that at most one side of a partition survives, over 100,000 random meshes, for every strategy that guarantees
+ * it and under both rule sets.
  *
- * Each side decides from its own view only. Cases without a promise are left out: `none`; static-quorum and
- * role-weighted-quorum of atomr above twice the quorum less one, which atomr does not check (Pekko does, so any size
- * is tried there); keep-oldest of atomr with equal up-numbers, where both sides survive - here all differ. SEED=n
- * repeats a run.
+ * Each side decides from its own view only. Cases without the guarantee are excluded:
+ * - `none`.
+ * - atomr's static-quorum and role-weighted-quorum at sizes above 2 * quorum - 1, which atomr does not check. Pekko
+ *   does, so it is tested at any size.
+ * - atomr's keep-oldest with equal up-numbers, where both sides survive. Generated up-numbers are all distinct.
+ *
+ * SEED=n reproduces a run.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -36,7 +39,7 @@ const WEIGHTS = new Map([
   ['data', 1],
 ])
 
-/** Settings for one world; sizes and weights that an operator must know are computed from it. */
+/** Chooses settings for a generated mesh, deriving the sizes and weights that an operator would configure. */
 type Choice = (world: World, prng: Prng) => SplitBrainSettings
 
 const role = (prng: Prng) => (prng.chance(0.3) ? 'data' : undefined)
@@ -95,7 +98,7 @@ function fastest(prng: Prng) {
 }
 
 interface Score {
-  /** The number of split data centres, or of split meshes with atomr. */
+  /** The number of partitioned data centers, or partitioned meshes with atomr. */
   cuts: number
   survived: number
 }
@@ -121,7 +124,7 @@ function check(
   }
 }
 
-test(`at most one side of ${WORLDS} split meshes survives, whatever the strategy (SEED=${SEED})`, (context) => {
+test(`at most one side survives in ${WORLDS} partitioned meshes, for every strategy (SEED=${SEED})`, (context) => {
   const scores = new Map(Object.keys(CHOICES).map((name) => [name, { cuts: 0, survived: 0 }]))
   for (let index = 0; index < WORLDS; index++) {
     const prng = new Prng(seedOf(SEED, index))
@@ -149,10 +152,10 @@ test(`at most one side of ${WORLDS} split meshes survives, whatever the strategy
 })
 
 /*
- * The same if only some sides, including its own, know the last change of the leader: the edge checks exist for that.
- * It is promised for keep-majority and keep-oldest, with the referee, and with the lease for any views. A static
- * quorum has a defect there, in Pekko as in Akka: members that leave on one side and join on the other can make two
- * quorums.
+ * The property must also hold if only some sides, including the leader's, have seen the leader's last change. That is
+ * what the edge checks are for. It is guaranteed for keep-majority, keep-oldest and the referee, and with a lease for
+ * arbitrary views. Static quorum has a known flaw here, in both Pekko and Akka: members leaving on one side and joining
+ * on the other can produce two quorums.
  */
 test(`at most one side survives if only some sides know the leader's last change (SEED=${SEED})`, () => {
   const scores = new Map(
@@ -197,7 +200,7 @@ function worldAfter(world: World): World {
   return { members, sides, sideCount: world.sideCount }
 }
 
-/** One side with its own resolver, which sees the split at its own time. */
+/** One side of the partition, with its own resolver and detection time. */
 class Side {
   readonly outlook: Outlook
   readonly resolver: SplitBrainResolver
@@ -215,7 +218,7 @@ class Side {
     }
   }
 
-  /** A downed member disappears some seconds later: here, with the next step. */
+  /** In production a downed member is removed a few seconds later. Here it is removed on the next step. */
   step(nowMs: number): void {
     if (nowMs === this.splitAtMs) this.view = this.outlook.view
     const ids = this.resolver.onTick(this.view, nowMs, true)?.ids ?? []
@@ -230,7 +233,7 @@ class Side {
     this.view = { ...this.view, members }
   }
 
-  /** A member of this side survives, or has not even noticed that it is alone. */
+  /** True if a member on this side survives or has not yet detected the partition. */
   get isAlive(): boolean {
     const here = new Set(this.outlook.view.members.filter((one) => one.isReachable).map((one) => one.id))
     return this.view.members.some(
@@ -241,7 +244,7 @@ class Side {
 
 const down = (member: ViewedMember): ViewedMember => ({ ...member, status: 'down' })
 
-test(`at most one side survives with resolvers that see the split at different times and a slow lease (SEED=${SEED})`, () => {
+test(`at most one side survives with staggered partition detection and a slow lease (SEED=${SEED})`, () => {
   const scores = new Map(['keep-majority', 'lease-majority'].map((name) => [name, { cuts: 0, survived: 0 }]))
   for (let index = 0; index < 400; index++) {
     const prng = new Prng(seedOf(SEED ^ 0x1ea5e, index))
@@ -291,7 +294,7 @@ class Clock {
   }
 }
 
-test('a known defect of atomr: with equal up-numbers both sides of keep-oldest survive', () => {
+test('known atomr bug: with equal up-numbers, both sides survive under keep-oldest', () => {
   const prng = new Prng(1)
   const members = ['a', 'b'].map(
     (id): StateMember => ({ id, birth: 1, address: `${id}:1`, roles: [], status: 'up', upNumber: 0 }),

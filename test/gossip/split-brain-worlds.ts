@@ -1,8 +1,8 @@
 /*
- * Split-brain worlds: random meshes split into sides, with the view that each side has of itself and the others.
+ * Generates randomly partitioned meshes and each side's view of them, for split-brain property tests.
  *
- * Members with mixed statuses, roles, data centres and ages are distributed over two to four sides; members of one
- * side reach each other, and no others. The surviving sides follow from the decision of each side.
+ * Members with mixed statuses, roles, data centers and ages are distributed over two to four sides, and can reach only
+ * members on the same side. Each side's decision determines whether it survives.
  */
 import type { MemberStatus, ReachabilityRecord, StateMember } from '../../gossip/agreement/mesh-state.ts'
 import { memberDc } from '../../gossip/datacenter.ts'
@@ -21,7 +21,7 @@ export interface World {
   readonly sideCount: number
 }
 
-/** One data centre of one side, as one of its members sees it. */
+/** One data center on one side, as seen by one of its members. */
 export interface Outlook {
   readonly side: number
   readonly dc: string
@@ -73,7 +73,7 @@ function shuffled(count: number, prng: Prng): number[] {
   return numbers
 }
 
-/** The view of each side: of one member in each data centre, or of just one with `isOneEach`. */
+/** Builds each side's views: one per data center, or a single one with `isOnePerSide`. */
 export function outlooksOf(world: World, isOneEach: boolean, prng: Prng): readonly Outlook[] {
   const inReach = world.members.map((member): ViewedMember => ({ ...member, isReachable: true }))
   const outOfReach = world.members.map((member): ViewedMember => ({ ...member, isReachable: false }))
@@ -106,10 +106,10 @@ function recordsOf(selfId: string, otherId: string, members: readonly ViewedMemb
   return records
 }
 
-/** The side that gets the lease of a data centre if it is requested: a correct service grants it once. */
+/** Picks the contender that gets a data center's lease. A correct lease service grants it to only one. */
 export type LeaseJudge = (contenders: readonly Decision[]) => number
 
-/** The sides that survive in each data centre if each decision is carried out on its own side. */
+/** The sides that survive in each data center when every side applies its own decision. */
 export function survivorsOf(
   outlooks: readonly Outlook[],
   settingsFor: (outlook: Outlook) => SplitBrainSettings,
@@ -131,7 +131,10 @@ export function survivorsOf(
   return survivors
 }
 
-/** Whether any member of this side remains that should stay one. If a side downs itself, each of its members does. */
+/**
+ * Whether any member on this side, other than exiting or downed ones, survives the decision. With down-self, every
+ * member of the side downs itself.
+ */
 function livesOn({ view, dc }: Outlook, decision: Decision): boolean {
   if (decision.action === 'down-self') return false
   for (const member of view.members) {
@@ -142,8 +145,8 @@ function livesOn({ view, dc }: Outlook, decision: Decision): boolean {
 }
 
 /**
- * The next change of the leader: joining members become up, leaving ones exiting, and exiting and downed ones are
- * removed.
+ * Applies the leader's next actions: joining members become up, leaving members become exiting, and exiting or downed
+ * members are removed.
  */
 export function afterLeadersAct(members: readonly StateMember[]): StateMember[] {
   let upNumber = Math.max(...members.map((member) => member.upNumber))

@@ -1,5 +1,6 @@
 /*
- * Every limit of SWIM is reached, and hostile messages neither throw nor do what only a member itself may do.
+ * Exercises every SWIM limit, and checks that hostile messages neither throw nor make changes reserved for the member
+ * itself.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -11,7 +12,7 @@ import { SEEDS_MAX } from '../../gossip/swim/push-pull.ts'
 import { Prng } from '../support/prng.ts'
 import { isWellFormed, recordOf, Stage } from './swim-stage.ts'
 
-test('a full list of members refuses and counts new ones; an eviction makes room', () => {
+test('a full member list rejects and counts new members until an eviction frees capacity', () => {
   const stage = Stage.among(5, { membersMax: 4 })
   assert.equal(stage.swim.size, 4)
   assert.equal(stage.swim.counters.membersRefused, 2)
@@ -22,14 +23,14 @@ test('a full list of members refuses and counts new ones; an eviction makes room
   assert.equal(stage.livenessOf('n9'), 'alive')
 })
 
-test('the memory of evicted members is limited and counts what it forgets', () => {
+test('the evicted member history is bounded and counts dropped entries', () => {
   const stage = Stage.among(3, { departedMax: 2 })
   for (const id of ['n1', 'n2', 'n3']) stage.swim.evict(id)
   assert.equal(stage.swim.departedCount, 2)
   assert.equal(stage.swim.counters.departedForgotten, 1)
 })
 
-test('the queue of broadcasts is limited and counts what it drops', () => {
+test('the broadcast queue is bounded and counts dropped entries', () => {
   const stage = Stage.among(0, { broadcastsMax: 3 })
   for (let each = 1; each <= 5; each++) stage.hearAlive(recordOf(`n${each}`))
   assert.equal(stage.swim.broadcastsWaiting, 3)
@@ -43,7 +44,7 @@ test('probes in flight are limited', () => {
   assert.equal(stage.swim.counters.probesRefused, 1)
 })
 
-test('pings on behalf of others are limited, and finished ones make room', () => {
+test('indirect pings are limited, and completed ones free capacity', () => {
   const stage = Stage.among(3, { relaysMax: 2 })
   for (let sequence = 0; sequence < 5; sequence++) stage.hear('n1', [RELAY, sequence, 'n2'])
   assert.equal(stage.sent(PING).length, 2)
@@ -53,7 +54,7 @@ test('pings on behalf of others are limited, and finished ones make room', () =>
   assert.equal(stage.swim.counters.relaysServed, 3)
 })
 
-test('replies to differing digests are limited per second', () => {
+test('replies to digest mismatches are rate-limited', () => {
   const stage = Stage.among(1, { syncAnswersPerSecond: 2 })
   const sums = new Array<number>(BUCKET_COUNT).fill(0)
   for (let each = 0; each < 5; each++) stage.hear('n1', [SYNC, false, sums], true)
@@ -99,7 +100,7 @@ test('forged incarnations are refused however high, and the member stays unchang
   assert.equal(stage.swim.counters.jumpsRefused, 6)
 })
 
-test('a configuration is changed completely or not at all, and applies at once', () => {
+test('configuration changes are atomic and apply immediately', () => {
   const stage = Stage.among(5)
   assert.match(stage.swim.configure({ probeIntervalMs: 400 })[0]!, /pingTimeoutMs must be below/)
   assert.equal(stage.swim.config.probeIntervalMs, 1000)
@@ -184,7 +185,7 @@ test('a hundred thousand hostile messages: nothing throws, all limits hold, and 
   assert.ok(stage.swim.counters.jumpsRefused > 0)
 })
 
-test('message kinds of other areas are counted and ignored', () => {
+test('message kinds of other subsystems are counted and ignored', () => {
   const stage = Stage.among(1)
   for (const kind of [0, 10, 20, 59, -1]) stage.hear('n1', [kind, 'whatever'])
   assert.equal(stage.swim.counters.messagesUnknown, 5)

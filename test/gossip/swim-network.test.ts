@@ -9,7 +9,7 @@ import { Network, type Node } from './swim-network.ts'
 const nobodyDied = (nodes: readonly Node[]): boolean =>
   nodes.every(({ events }) => !events.some((event) => event.startsWith('dead')))
 
-test('members that join over one seed learn of each other exactly once', () => {
+test('members that join through one seed discover each other exactly once', () => {
   const network = new Network(1)
   const nodes = [network.add('n0')]
   for (let at = 1; at < 30; at++) nodes.push(network.add(`n${at}`, ['10.0.0.1:7000']))
@@ -89,7 +89,7 @@ test('ten percent loss and no streams: suspicions are refuted in time', () => {
   assert.ok(nodes.some(({ swim }) => swim.counters.suspicions > 0))
 })
 
-test('thirty percent loss and no streams: of thousands of suspicions hardly one ends in a false death, which is corrected', () => {
+test('30% loss and no streams: thousands of suspicions cause almost no false deaths, and those are corrected', () => {
   const { network, nodes } = Network.grown(15, 20)
   network.lossShare = 0.3
   network.areStreamsBlocked = true
@@ -123,7 +123,7 @@ test('a process that was paused until it was declared dead comes back without a 
   assert.ok(nodes.every((node) => node.believes('n2') === 'alive' && node.swim.aliveCount === 5))
 })
 
-test('a crashed member that restarts is alive again at once', () => {
+test('a crashed member is marked alive immediately after restarting', () => {
   const { network, nodes } = Network.grown(17, 5)
   network.crash(nodes[1]!)
   network.run(20_000)
@@ -148,7 +148,7 @@ test('after a restart of all but one member at once, with clocks set back, none 
   const { network, nodes } = Network.grown(19, 20)
   const survivor = nodes[0]!
   for (const node of nodes) if (node !== survivor) network.crash(node)
-  // This takes long: a member without replies first blames its own health.
+  // This is slow because a member that gets no replies first degrades its own local health.
   assert.ok(network.runUntil(() => survivor.swim.aliveCount === 1, 600_000))
   const back = nodes
     .slice(1)
@@ -184,7 +184,7 @@ test('both sides of a partition declare the other dead, and reunite within secon
   assert.ok(network.runUntil(() => nodes.every((node) => node.swim.aliveCount === 12), 10_000))
 })
 
-test('sides that have evicted each other reunite over their seeds', () => {
+test('sides that have evicted each other reconnect through their seeds', () => {
   const { network, nodes } = Network.grown(22, 6, { evictAfterMs: 10_000 })
   const left = new Set(nodes.slice(0, 3).map(({ address }) => address))
   network.isCut = (from, to) => left.has(from) !== left.has(to)
@@ -256,7 +256,7 @@ test('in a stable mesh the traffic per member grows no faster than the logarithm
   assert.ok(many! < 400, `${perSecond}`)
 })
 
-test('one seed gives one run', () => {
+test('runs are deterministic for a given seed', () => {
   const trace = (): string => {
     const { network, nodes } = Network.grown(28, 15)
     network.lossShare = 0.2

@@ -1,9 +1,9 @@
 /*
- * SWIM network: many SWIM members in virtual time, with latency, loss, cuts, blocked UDP, and frozen and crashed
- * processes.
+ * Simulates many SWIM members in virtual time, with latency, packet loss, link failures, blocked UDP, and frozen or
+ * crashed processes.
  *
- * One seed gives one run. Datagrams carry broadcasts in their free space, as those of the real messenger; every
- * received message is checked against its row. Streams arrive completely or fail at the sender.
+ * A run is deterministic for a given seed. As in the real messenger, broadcasts are piggybacked on datagrams, and every
+ * received message is validated against its definition. A stream either arrives in full or fails at the sender.
  */
 import type { MemberRecord } from '../../gossip/member.ts'
 import type { Message } from '../../gossip/messages.ts'
@@ -15,7 +15,7 @@ import { eventsInto, isWellFormed, recordOf } from './swim-stage.ts'
 
 const DATAGRAM_BYTES = 1400
 const HEADER_BYTES = 100
-/** The head of a list of more than 15 messages. */
+/** Header size of a list with more than 15 messages. */
 const LIST_BYTES = 3
 
 interface Happening {
@@ -58,7 +58,7 @@ export class Network {
   latencyMaxMs = 20
   readonly udpBlocked = new Set<string>()
   areStreamsBlocked = false
-  /** Whether no message passes from one address to another. */
+  /** Whether all traffic from one address to the other is dropped. */
   isCut: (from: string, to: string) => boolean = () => false
   readonly nodes = new Map<string, Node>()
   readonly prng: Prng
@@ -71,7 +71,7 @@ export class Network {
     this.#config = { ...LAN_CONFIG, ...changes }
   }
 
-  /** Starts a node; the former process at its address has crashed. */
+  /** Starts a node, crashing any previous process at its address. */
   add(id: string, seeds: readonly string[] = [], changes: Partial<MemberRecord> = {}): Node {
     const record = recordOf(id, { birth: 1_700_000_000_000 + this.nowMs, ...changes })
     const former = this.nodes.get(record.address)
@@ -83,7 +83,7 @@ export class Network {
     return node
   }
 
-  /** n0 to n<count - 1>, which all joined through n0, after enough time for all to know all. */
+  /** Creates nodes n0 to n<count - 1>, joins them through n0, and runs until they all know each other. */
   static grown(
     seed: number,
     count: number,

@@ -1,5 +1,6 @@
 /*
- * The parts of SWIM, each alone: broadcasts, the member list, suspicion, local health, UDP paths, departures, timers.
+ * Unit tests for SWIM components: broadcasts, the member list, suspicion, local health, UDP paths, departures and
+ * timers.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -19,7 +20,7 @@ const word = (id: string, number = 1): Message => [6, id, number, 0, 'n9']
 const subjects = (messages: readonly Message[]): unknown[] => messages.map((message) => message[1])
 const queue = (): Broadcasts => new Broadcasts(() => {})
 
-test('the least often sent broadcast goes first, and is dropped when it was sent often enough', () => {
+test('the least-transmitted broadcast goes first, and is dropped at the retransmit limit', () => {
   const broadcasts = queue()
   broadcasts.add('a', word('a'), 10)
   assert.deepEqual(subjects(broadcasts.take(1000, 3)), ['a'])
@@ -31,7 +32,7 @@ test('the least often sent broadcast goes first, and is dropped when it was sent
   assert.equal(broadcasts.size, 0)
 })
 
-test('a newer broadcast about a member replaces the older one and starts again', () => {
+test('a newer broadcast about a member replaces the older one and resets the transmit count', () => {
   const broadcasts = queue()
   broadcasts.add('a', word('a', 1), 10)
   broadcasts.take(1000, 2)
@@ -52,7 +53,7 @@ test('only as many broadcasts are taken as fit, and a long one does not block sh
   assert.equal(broadcasts.take(1000, 3).length, 3)
 })
 
-test('a full queue drops and counts the most often sent broadcast', () => {
+test('a full queue drops and counts the most-transmitted broadcast', () => {
   const broadcasts = queue()
   broadcasts.add('a', word('a'), 2)
   broadcasts.take(1000, 9)
@@ -147,9 +148,9 @@ test('each confirming member counts once, the first accuser does not, and only a
   assert.equal(suspicion.deadlineMs, 5700)
 })
 
-test('the health score stays between 0 and its limit and stretches the interval', () => {
+test('the health score stays between 0 and its limit, and scales the interval', () => {
   const awareness = new Awareness()
-  // The table of memberlist: the change, the resulting score, and the length of a second with it.
+  // Test table from memberlist: delta, resulting score, and one second scaled by that score.
   for (const [delta, score, scaledMs] of [
     [0, 0, 1000],
     [-1, 0, 1000],
@@ -167,7 +168,7 @@ test('the health score stays between 0 and its limit and stretches the interval'
   }
 })
 
-test('a path counts as blocked after several misses in a row, is retried at times, and restored by one reply', () => {
+test('a path is marked blocked after consecutive misses, retried periodically, and restored by one reply', () => {
   const paths = new UdpPaths()
   assert.equal(paths.onStreamAnswer('a', 3), false)
   assert.equal(paths.onStreamAnswer('a', 3), false)
@@ -186,13 +187,13 @@ test('a path counts as blocked after several misses in a row, is retried at time
   assert.equal(paths.isRetryDue('a', 1), false)
 })
 
-test('an evicted process is refused for ever; a forgotten one can refute', () => {
+test('an evicted generation is refused permanently, but a forgotten one can refute', () => {
   const departed = new Departed()
   departed.remember(recordOf('a1', { birth: 5, incarnation: 3 }), true, 10)
   assert.equal(departed.refuses('a1', 5, 1000), true)
   assert.equal(departed.refuses('a1', 6, 0), false)
   assert.equal(departed.lifeToExceed('a1', 5, 0, 100), undefined)
-  // A new process whose clock was set back is told which birth it must exceed.
+  // A new process whose clock was set back is sent the generation it must exceed.
   assert.deepEqual(departed.lifeToExceed('a1', 4, 0, 100), { birth: 5, incarnation: 0 })
   departed.remember(recordOf('b1', { birth: 5, incarnation: 3 }), false, 10)
   assert.equal(departed.refuses('b1', 5, 3), true)
@@ -203,7 +204,7 @@ test('an evicted process is refused for ever; a forgotten one can refute', () =>
   assert.equal(departed.refuses('c1', 5, 0), false)
 })
 
-test('above its limit the memory of evicted members forgets and counts the oldest', () => {
+test('a full evicted member history drops and counts the oldest entries', () => {
   const departed = new Departed()
   assert.equal(departed.remember(recordOf('a1'), true, 2), true)
   assert.equal(departed.remember(recordOf('b2'), true, 2), true)
@@ -213,7 +214,7 @@ test('above its limit the memory of evicted members forgets and counts the oldes
   assert.equal(departed.refuses('a1', 1000, 0), false)
 })
 
-test('a probe counts replies of its target and its relays, and one refusal of each relay', () => {
+test('a probe counts acks from its target and relays, and one nack per relay', () => {
   const probe = new Probe(7, recordOf('n1'), false, 1000)
   assert.equal(probe.acceptsAckFrom('n1'), true)
   assert.equal(probe.acceptsAckFrom('n2'), false)

@@ -1,13 +1,12 @@
 /*
- * One SWIM member that probes and is probed: pings, relays, nacks, streams, suspicion and local health, message by
- * message.
+ * Message-level tests of probing on a single SWIM member: pings, relays, nacks, streams, suspicion and local health.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ACK, ALIVE, DEAD, NACK, PING, RELAY, SUSPECT } from '../../gossip/swim/messages.ts'
 import { recordOf, Stage, senderOf } from './swim-stage.ts'
 
-/** Answers every later ping by datagram, so that time can pass without a suspicion. */
+/** Advances time while acking every ping by datagram, so that no suspicion is raised. */
 function passAnswering(stage: Stage, ms: number, except: readonly string[] = []): void {
   for (let at = 0; at < ms; at += 10) {
     stage.letters = []
@@ -19,7 +18,7 @@ function passAnswering(stage: Stage, ms: number, except: readonly string[] = [])
   }
 }
 
-test('an answered ping ends the probe: no relay is used, and the health score improves', () => {
+test('an acked ping completes the probe without relays and improves the health score', () => {
   const stage = Stage.among(5)
   stage.swim.onLoopLag(1000)
   assert.equal(stage.swim.awarenessScore, 2)
@@ -34,7 +33,7 @@ test('an answered ping ends the probe: no relay is used, and the health score im
   assert.equal(stage.swim.counters.acks, 1)
 })
 
-test('a silent ping asks k relays and a stream in parallel after the ping timeout, and a relay can save it', () => {
+test('after a ping timeout, k relays and a stream are tried in parallel, and a relayed ack completes the probe', () => {
   const stage = Stage.among(8)
   const ping = stage.passUntilSent(PING)
   const target = ping.message[2] as string
@@ -81,7 +80,7 @@ test('without any reply the member becomes suspect at the end of the interval, a
   assert.deepEqual(stage.swim.takeBroadcasts(1400)[0], [SUSPECT, target, 1000, 0, 'n0'])
 })
 
-test('a failed probe costs one health point for each silent relay, and none if all relays refuse', () => {
+test('a failed probe costs one health point per unresponsive relay, and none if all relays nack', () => {
   const silent = Stage.among(8)
   silent.passUntilSent(PING)
   silent.pass(1000)
@@ -109,7 +108,7 @@ test('without relays a failed probe costs one health point', () => {
   assert.equal(stage.swim.awarenessScore, 1)
 })
 
-test('a poor health score stretches the probe interval and the deadline, but not the ping timeout', () => {
+test('a poor health score extends the probe interval and deadline, but not the ping timeout', () => {
   const stage = Stage.among(8)
   stage.swim.onLoopLag(1000)
   const first = stage.passUntilSent(PING)
@@ -246,7 +245,7 @@ test('a ping is answered over the same path, and only if it is meant for this pr
   assert.equal(stage.swim.counters.pingsMisdirected, 1)
 })
 
-test('a ping to our former process gets an ack with our present record', () => {
+test('a ping to our previous generation gets an ack with our current record', () => {
   const stage = Stage.among(1)
   stage.hear('n1', [PING, 7, 'n0', 400])
   assert.deepEqual(
@@ -272,7 +271,7 @@ test('a relay pings for the requesting member and forwards the ack with its sequ
   assert.deepEqual(stage.sent(NACK), [])
 })
 
-test('a relay refuses after four fifths of the ping timeout, and still forwards a late ack', () => {
+test('a relay nacks after 80% of the ping timeout, and still forwards a late ack', () => {
   const stage = Stage.among(3)
   const startMs = stage.nowMs
   stage.hear('n1', [RELAY, 77, 'n2'])
@@ -284,7 +283,7 @@ test('a relay refuses after four fifths of the ping timeout, and still forwards 
   assert.deepEqual(stage.sent(ACK)[0]!.message, [ACK, 77])
 })
 
-test('a relay refuses at once for a member that is unknown or dead to it', () => {
+test('a relay nacks immediately for an unknown or dead member', () => {
   const stage = Stage.among(3)
   stage.hear('n3', [DEAD, 'n2', 1000, 0, 'n3'])
   stage.hear('n1', [RELAY, 77, 'n2'])
@@ -296,7 +295,7 @@ test('a relay refuses at once for a member that is unknown or dead to it', () =>
   assert.deepEqual(stage.sent(PING), [])
 })
 
-test('after three probes that only a stream saved, probes use streams first, and UDP at times', () => {
+test('after three probes succeed only over a stream, probes prefer streams and retry UDP periodically', () => {
   const stage = Stage.among(1, { udpRetryEvery: 2 })
   const answerStream = (): void => {
     stage.passUntilSent(PING)
@@ -327,7 +326,7 @@ test('after three probes that only a stream saved, probes use streams first, and
   assert.equal(stage.passUntilSent(PING).way, 'datagram')
 })
 
-test('a broken link causes a probe at once, at most once per interval', () => {
+test('a broken link triggers an immediate probe, at most once per interval', () => {
   const stage = Stage.among(5)
   const pinged = (): unknown[] => stage.sent(PING).map(({ message }) => message[2])
   stage.swim.onLinkDown('n1')
@@ -389,7 +388,7 @@ test('a member that cannot reply but is known to be alive is neither suspected n
   assert.equal(stage.livenessOf('n1'), 'dead')
 })
 
-test('a member of another data centre is probed a third as often as one of the own', () => {
+test('a member in another data center is probed a third as often as a local one', () => {
   const stage = Stage.among(0, {}, recordOf('n0', { roles: ['dc-here'] }))
   for (const [id, dc] of [
     ['n1', 'dc-here'],

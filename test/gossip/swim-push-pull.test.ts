@@ -1,6 +1,6 @@
 /*
- * One SWIM member that compares lists: digests, the exchange of differences, joins, unknown members, and limits of
- * what a list can claim.
+ * Tests push/pull sync on a single SWIM member: digests, delta exchange, joins, unknown members, and how far a received
+ * member list is trusted.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -152,7 +152,7 @@ test('a member without peers contacts its seeds again with backoff; one with pee
   assert.ok(stage.sent(SYNC).every(({ message }) => message[1] === false))
 })
 
-test('a seed without a known living member is contacted with every push/pull', () => {
+test('a seed with no known live member is contacted on every push/pull', () => {
   const stage = Stage.among(1, { relayCount: 0, pushPullIntervalMs: 1000 })
   stage.swim.join(['10.0.0.1:7001', '10.9.9.9:7000'])
   stage.forget()
@@ -163,7 +163,7 @@ test('a seed without a known living member is contacted with every push/pull', (
   assert.deepEqual([...called].sort(), ['10.0.0.1:7001', '10.9.9.9:7000'])
 })
 
-test('without changes a large mesh compares lists less often, with changes at every interval', () => {
+test('a large mesh syncs lists less often when stable, and every interval when changing', () => {
   const stage = Stage.among(99, { pushPullIntervalMs: 1000, probeIntervalMs: 60_000, pauseMs: 100_000 })
   stage.pass(1000)
   stage.forget()
@@ -175,7 +175,7 @@ test('without changes a large mesh compares lists less often, with changes at ev
   assert.equal(stage.sent(SYNC).length, 1)
 })
 
-// Guards gossip/swim/swim.ts: without datagrams no gossip arrives, so member lists are the only source of news.
+// Guards gossip/swim/swim.ts: without datagrams no gossip arrives, so member lists are the only source of updates.
 test('lists are compared six times as often while a member is reachable only by streams', () => {
   const stage = Stage.among(1, { pushPullIntervalMs: 30_000 })
   const comparisonsIn = (durationMs: number, isStream: boolean): number => {
@@ -208,7 +208,7 @@ test('an unknown member that pings us gets a request for its list, once per inte
   assert.equal(stage.sent(SYNC).length, 2)
 })
 
-test('members remembered from an earlier run are listed at once, and reported to the embedder only', () => {
+test('members restored from a previous run are listed immediately, and reported only to the host application', () => {
   const stage = new Stage()
   stage.swim.assume([recordOf('n1'), recordOf('n2'), recordOf('n1'), recordOf('n0')])
   stage.swim.start()

@@ -1,6 +1,6 @@
 /*
- * The rules of SWIM and Lifeguard as tables: formulas with the values of memberlist, precedence, digest,
- * configuration, message rows.
+ * Table-driven tests of the SWIM and Lifeguard rules: formulas (checked against memberlist), precedence, digests,
+ * configuration and message definitions.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -29,7 +29,7 @@ import { INCARNATION_JUMP_MAX, isJump, supersedes } from '../../gossip/swim/prec
 import { Codec } from '../../gossip/wire/codec.ts'
 import { isWellFormed, recordOf } from './swim-stage.ts'
 
-test('the values for a local network: shortest and longest suspicion, confirmations', () => {
+test('LAN values for minimum and maximum suspicion timeout and confirmations', () => {
   for (const [count, minMs, maxMs, wanted] of [
     [3, 4000, 4000, 0],
     [10, 4000, 24_000, 2],
@@ -52,7 +52,7 @@ test('confirmations are needed only if there are enough other members', () => {
   assert.equal(confirmationsWanted(1, 100), 0)
 })
 
-test("a suspicion shrinks with each confirmation as in memberlist's table", () => {
+test("the suspicion timeout shrinks with each confirmation, as in memberlist's table", () => {
   for (const [count, remainingMs, elapsedMs] of [
     [0, 30_000, 0],
     [1, 14_000, 2000],
@@ -83,14 +83,14 @@ test('a failed probe lowers our health score by the number of silent relays', ()
   assert.equal(nackAfterMs(500), 400)
 })
 
-test('a late event loop counts a point per half ping timeout, two at most', () => {
+test('event loop lag costs one health point per half ping timeout, up to two', () => {
   assert.deepEqual(
     [-5, 0, 249, 250, 499, 500, 60_000].map((lagMs) => lagDelta(lagMs, 500)),
     [0, 0, 0, 1, 1, 2, 2],
   )
 })
 
-test('the winner of every pair of liveness states at a lower, equal and higher incarnation', () => {
+test('precedence of every pair of liveness states at a lower, equal and higher incarnation', () => {
   const order: Liveness[] = ['alive', 'suspect', 'dead', 'left']
   const expected: Record<string, string> = {
     // message: what it replaces at (lower | equal | higher) incarnation
@@ -111,21 +111,21 @@ test('the winner of every pair of liveness states at a lower, equal and higher i
   }
 })
 
-test('a later process is newer whatever its incarnation, an earlier one never', () => {
+test('a later generation always supersedes an earlier one, regardless of incarnation', () => {
   const known = { record: { birth: 7, incarnation: 5 }, liveness: 'dead' as const }
   assert.equal(supersedes('alive', 8, 0, known), true)
   assert.equal(supersedes('dead', 6, 99, known), false)
   assert.equal(supersedes('alive', 6, 99, known), false)
 })
 
-test('an incarnation can only increase by a limited amount within one process, and by any amount in a new one', () => {
+test('incarnation jumps are bounded within a generation, and unbounded in a new one', () => {
   const known = { record: { birth: 7, incarnation: 5 }, liveness: 'alive' as const }
   assert.equal(isJump(7, 5 + INCARNATION_JUMP_MAX, known), false)
   assert.equal(isJump(7, 6 + INCARNATION_JUMP_MAX, known), true)
   assert.equal(isJump(8, 2 ** 31, known), false)
 })
 
-test('record hashes depend on id, birth and incarnation, and ids are distributed over all buckets', () => {
+test('record hashes depend on id, generation and incarnation, and ids are distributed over all buckets', () => {
   const hashes = new Set<number>()
   const counts = new Array<number>(BUCKET_COUNT).fill(0)
   for (let id = 0; id < 6400; id++) counts[bucketOf(hashOfId(`node-${id}`))]!++
@@ -138,7 +138,7 @@ test('record hashes depend on id, birth and incarnation, and ids are distributed
   assert.ok(Math.min(...counts) > 50 && Math.max(...counts) < 170, `${counts}`)
 })
 
-test('the presets are those of memberlist, and all are valid', () => {
+test('the presets match memberlist and are all valid', () => {
   assert.deepEqual([LAN_CONFIG, WAN_CONFIG, LOCAL_CONFIG].flatMap(problemsOf), [])
   const figures = [LAN_CONFIG, WAN_CONFIG, LOCAL_CONFIG].map((config) => [
     config.probeIntervalMs,
@@ -172,13 +172,13 @@ test('a configuration that is out of range or contradicts itself is refused with
   assert.match(problemsOf({ ...LAN_CONFIG, pauseMs: 400 }).join(), /above pingTimeoutMs/)
 })
 
-test('message kinds are in the range of this area, each once', () => {
+test('message kinds are unique and within the SWIM range', () => {
   const kinds = SWIM_ROWS.map(({ kind }) => kind)
   assert.equal(new Set(kinds).size, kinds.length)
   assert.ok(kinds.every((kind) => kind >= 1 && kind <= 19))
 })
 
-test('a message with a field too many, too few, or of the wrong kind is not well formed', () => {
+test('a message with an extra, missing or mistyped field is malformed', () => {
   const record = recordOf('n1', { roles: ['a', 'b'] })
   const sums = new Array<number>(BUCKET_COUNT).fill(0)
   const good: Message[] = [

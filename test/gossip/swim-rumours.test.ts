@@ -1,5 +1,6 @@
 /*
- * One SWIM member and messages about others, about itself and about duplicates of its id; leaves, evictions, updates.
+ * Tests how a SWIM member handles gossip about other members, itself and duplicates of its id, including leaves,
+ * evictions and updates.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -18,7 +19,7 @@ test('an unknown member joins with its own message, once, and the message is for
   assert.equal(stage.swim.aliveCount, 2)
 })
 
-test('a suspicion of this member is refuted with a higher incarnation, to all members and to its sender at once', () => {
+test('a member refutes a suspicion with a higher incarnation, by broadcast and by an immediate reply to the sender', () => {
   const stage = Stage.among(2)
   stage.hear('n1', [SUSPECT, 'n0', 1000, 5, 'n2'])
   assert.equal(stage.swim.self.incarnation, 6)
@@ -59,7 +60,7 @@ test('a death report about a later incarnation of this member makes it choose an
   assert.equal(stage.swim.counters.rebirths, 1)
 })
 
-test('a ping to a later process of this member makes it choose an even later birth', () => {
+test('a ping to a later generation of this member makes it choose an even later one', () => {
   const stage = Stage.among(1)
   stage.hear('n1', [PING, 7, 'n0', 3000])
   assert.equal(stage.swim.self.birth, 3001)
@@ -83,7 +84,7 @@ test('an incarnation that jumps too far is refused, about others and about ourse
   assert.equal(stage.livenessOf('n1'), 'alive')
 })
 
-test('a member can still refute when its incarnation or birth has reached the maximum', () => {
+test('a member can still refute when its incarnation or generation has reached the maximum', () => {
   const stage = Stage.among(1, {}, recordOf('n0', { incarnation: 0xffffffff }))
   stage.hear('n1', [SUSPECT, 'n0', 1000, 0xffffffff, 'n1'])
   assert.deepEqual([stage.swim.self.birth, stage.swim.self.incarnation], [1001, 0])
@@ -164,7 +165,7 @@ test('a dead member that turns out to have left is reported as left', () => {
   assert.deepEqual(stage.events, ['dead n1 1000.0', 'left n1 1000.0'])
 })
 
-test('the own leave is sent as often as any broadcast; until it is stopped the member still replies', () => {
+test('a leaving member retransmits its leave like any broadcast, and keeps replying until stopped', () => {
   const stage = Stage.among(3)
   stage.swim.leave()
   stage.swim.leave()
@@ -187,7 +188,7 @@ test('the own leave is sent as often as any broadcast; until it is stopped the m
 test('a member that is stopped by its own leave event sets no more timers', () => {
   const stage = Stage.among(3)
   const { push } = stage.events
-  // As in the real composition: the leave ends this process.
+  // As in production, the leave event stops this member.
   stage.events.push = (...lines: string[]) => {
     if (lines.includes('self-left')) {
       stage.hear('n2', [SUSPECT, 'n1', 1000, 0, 'n2'])
@@ -204,14 +205,14 @@ test('a member that is stopped by its own leave event sets no more timers', () =
   assert.equal(stage.timersCount, 0)
 })
 
-test('a single member leaves at once', () => {
+test('a member without peers leaves immediately', () => {
   const stage = Stage.among(0)
   stage.swim.leave()
   stage.pass(500)
   assert.deepEqual(stage.events, ['self-left'])
 })
 
-test('a restart of a living member is reported as alive; other changes as an update', () => {
+test('a restart of a live member is reported as alive, and other changes as an update', () => {
   const stage = Stage.among(1)
   stage.hearAlive(recordOf('n1', { birth: 2000, roles: ['dc-a'] }))
   stage.hearAlive(recordOf('n1', { birth: 2000, incarnation: 1, roles: ['dc-a'] }))
@@ -223,7 +224,7 @@ test('a restart of a living member is reported as alive; other changes as an upd
   ])
 })
 
-test('an address changes only with a later birth or a higher incarnation; otherwise it counts as a conflict', () => {
+test('an address change without a later generation or higher incarnation is a conflict', () => {
   const stage = Stage.among(1)
   stage.hearAlive(recordOf('n1', { address: '10.0.0.9:7001' }))
   assert.equal(stage.swim.get('n1')!.record.address, recordOf('n1').address)
@@ -231,7 +232,7 @@ test('an address changes only with a later birth or a higher incarnation; otherw
   assert.deepEqual(stage.events, [])
 })
 
-test('an update of the own record raises the incarnation and is broadcast; one too long to send is refused', () => {
+test('updating the local record bumps the incarnation and is broadcast; an oversized update is refused', () => {
   const stage = Stage.among(1)
   assert.equal(stage.swim.updateSelf({ roles: ['b', 'a', 'b'], meta: Uint8Array.of(1) }), true)
   assert.deepEqual(stage.swim.self.roles, ['a', 'b'])
@@ -259,7 +260,7 @@ test('an evicted process stays evicted: only a restarted one can join', () => {
   assert.equal(stage.swim.departedCount, 0)
 })
 
-test('without an embedder dead members are evicted in time, and the same process comes back with a refutation', () => {
+test('standalone SWIM evicts dead members after a timeout, and the same process can return by refuting', () => {
   const stage = Stage.among(1, { evictAfterMs: 10_000 })
   stage.hear('n2', [DEAD, 'n1', 1000, 4, 'n2'])
   stage.pass(9000)
@@ -274,7 +275,7 @@ test('without an embedder dead members are evicted in time, and the same process
   assert.deepEqual(stage.events, ['joined n1 1000.5'])
 })
 
-test('a member that is dead or left for us learns that over its own path, or over a stream if datagrams are lost', () => {
+test('a member considered dead or left is notified over the transport it used, or over a stream if datagrams are lost', () => {
   const ways = (stage: Stage): string[] => stage.sent(DEAD).map(({ way }) => way)
   for (const [isStream, way] of [
     [true, 'stream'],
@@ -310,7 +311,7 @@ test('a suspicion is refuted over the path on which it arrived', () => {
   )
 })
 
-test('of two processes with one id the later one stays; the other one is notified once and becomes silent', () => {
+test('when two processes share an id, the later one wins; the other is notified once and stops sending', () => {
   const rival = recordOf('n0', { birth: 2000, address: '10.0.0.9:7000' })
   const loser = Stage.among(1)
   loser.swim.updateSelf({ meta: Uint8Array.of(1) })
@@ -330,7 +331,7 @@ test('of two processes with one id the later one stays; the other one is notifie
   assert.deepEqual(winner.events, [])
 })
 
-test('of two processes with one id and one birth the lower address stays', () => {
+test('when two processes share an id and generation, the lower address wins', () => {
   const near = Stage.among(1)
   near.hearAlive(recordOf('n0', { address: '10.0.0.1:10000', incarnation: 4 }), senderOf('n1'))
   assert.deepEqual(near.events, ['self refuted 1000.5'])
@@ -356,7 +357,7 @@ test('packets with our id from another address are counted, and their sender lea
   assert.equal(stage.swim.counters.idConflicts, 1)
 })
 
-test('when the other process with our id dies, the id is ours again', () => {
+test('a member reclaims its id when the conflicting process dies', () => {
   const stage = Stage.among(1)
   stage.hearAlive(recordOf('n0', { birth: 2000, address: '10.0.0.9:7000' }), senderOf('n1'))
   stage.forget()

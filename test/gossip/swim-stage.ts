@@ -1,8 +1,6 @@
 /*
- * SWIM stage: one SWIM member with a virtual clock, seeded random numbers, a messenger that records sent messages, and
- * a list of events.
- *
- * A test delivers messages and lets time pass, then reads the sent messages and the events.
+ * Test harness for a single SWIM member, with a virtual clock and seeded randomness. A test delivers messages and
+ * advances time, then inspects the recorded outgoing messages and events.
  */
 import type { MemberRecord } from '../../gossip/member.ts'
 import type { Message, Sender } from '../../gossip/messages.ts'
@@ -31,7 +29,7 @@ export function isWellFormed(message: Message): boolean {
   return row.fields.every((check, at) => check(message[at + 1]))
 }
 
-/** Every event as one line: its name, its member, and its other fields. */
+/** Records each event as one line: name, member, and remaining fields. */
 export function eventsInto(lines: string[]): SwimEvents {
   const life = (record: MemberRecord): string => `${record.id} ${record.birth}.${record.incarnation}`
   return {
@@ -91,7 +89,7 @@ export class Stage {
     this.swim = new Swim(self, { ...LAN_CONFIG, ...changes }, ports, messenger, eventsInto(this.events))
   }
 
-  /** Started, with the known members n1 to n<count>, and without the messages and events so far. */
+  /** Returns a started harness that knows members n1 to n<count>, with the recorded messages and events cleared. */
   static among(count: number, changes: Partial<SwimConfig> = {}, self: MemberRecord = recordOf('n0')): Stage {
     const stage = new Stage(changes, self)
     stage.swim.start()
@@ -119,7 +117,7 @@ export class Stage {
     this.swim.onMessage(sender, [ALIVE, id, birth, incarnation, address, roles, meta])
   }
 
-  /** Lets time pass; each timer runs when it is due. */
+  /** Advances time, firing each timer when it is due. */
   pass(ms: number): void {
     const untilMs = this.nowMs + ms
     for (;;) {
@@ -131,7 +129,7 @@ export class Stage {
     this.nowMs = untilMs
   }
 
-  /** Pauses the process: timers that were due run afterwards, late. */
+  /** Simulates a process pause. Timers that came due in the meantime fire late. */
   freeze(ms: number): void {
     const wakesMs = this.nowMs + ms
     this.nowMs = wakesMs
@@ -149,7 +147,7 @@ export class Stage {
     )
   }
 
-  /** Lets time pass, step by step, until a message of the kind is sent. */
+  /** Advances time in small steps until a message of this kind is sent. */
   passUntilSent(kind: number, limitMs = 60_000): { to: string; way: string; atMs: number; message: Message } {
     this.letters = []
     for (let waited = 0; waited < limitMs; waited += 10) {

@@ -47,7 +47,7 @@ const field: fc.Arbitrary<unknown> = fc.letrec((tie) => ({
   ),
 })).value
 
-test('what is encoded decodes to the same messages', () => {
+test('messages round-trip through the codec', () => {
   fc.assert(
     fc.property(fc.array(field, { minLength: 1, maxLength: 20 }), (fields) => {
       const messages = fields.map((value): Message => [1, value])
@@ -57,7 +57,7 @@ test('what is encoded decodes to the same messages', () => {
   )
 })
 
-test('the size of a message is known to the byte before it is written', () => {
+test('computes the exact size of a message before encoding it', () => {
   const edges = [
     ...[0, 127, 128, 255, 256, 65535, 65536, 2 ** 32 - 1, 2 ** 32, 2 ** 53 - 1],
     ...[-1, -32, -33, -128, -129, -32768, -32769, -(2 ** 31), -(2 ** 31) - 1, 0.5],
@@ -80,7 +80,7 @@ test('the size of a message is known to the byte before it is written', () => {
   )
 })
 
-test('what has no place in a message is refused before it is sent', () => {
+test('rejects unsupported values before sending', () => {
   assert.throws(() => codec.sizeOf([1, undefined]), /type undefined/)
   assert.throws(() => codec.sizeOf([1, 1n]), /type bigint/)
   assert.throws(() => codec.sizeOf([1, { a: 1 }]), /type object/)
@@ -91,7 +91,7 @@ test('what has no place in a message is refused before it is sent', () => {
   assert.throws(() => codec.encode([[0]], RESERVED_BYTES_MAX + 1), /too many to reserve/)
 })
 
-test('two areas cannot declare the same kind of message', () => {
+test('two subsystems cannot register the same message kind', () => {
   assert.throws(
     () => new Codec([...rows, { kind: 2, name: 'couple', fields: [] }]),
     /kind 2 is both pair and couple/,
@@ -99,7 +99,7 @@ test('two areas cannot declare the same kind of message', () => {
   assert.throws(() => new Codec([{ kind: 128, name: 'far', fields: [] }]), /not between 0 and 127/)
 })
 
-test('room for a header is left in front of the messages', () => {
+test('reserves header space before the messages', () => {
   const encoded = codec.encode([[2, 'x', true]], 40)
   assert.deepEqual(codec.decode(encoded, 40), [[2, 'x', true]])
   assert.equal(encoded.length, 40 + 1 + codec.sizeOf([2, 'x', true]))
@@ -113,7 +113,7 @@ test('decoded bytes are plain arrays and own their memory', () => {
   assert.equal(bytes.buffer.byteLength, 3)
 })
 
-test('only a list of declared messages with checked fields is a packet', () => {
+test('a packet must be a list of registered messages with valid fields', () => {
   assert.ok(decodes([[0], [1, 'x'], [2, null, false], [3, [true]]]))
   const refused: unknown[] = [
     [],
@@ -136,12 +136,12 @@ test('only a list of declared messages with checked fields is a packet', () => {
   for (const value of refused) assert.equal(decodes(value), false, JSON.stringify(value).slice(0, 60))
 })
 
-test('one bad message spoils the packet', () => {
+test('one invalid message invalidates the packet', () => {
   assert.ok(decodes([[0], [0], [0]]))
   assert.equal(decodes([[0], [0], [9]]), false)
 })
 
-test('maps, extensions, records, dates and the unused byte are refused wherever they stand', () => {
+test('rejects maps, extensions, records, dates and the reserved byte at any position', () => {
   const values = [{ a: 1 }, {}, new Map([[1, 2]]), new Date(0), undefined]
   for (const value of values) {
     const packed = new Uint8Array(pack([[1, value]]))
@@ -163,13 +163,13 @@ test('maps, extensions, records, dates and the unused byte are refused wherever 
     assert.equal(codec.decode(hex(`91 92 01 ${token}`)), undefined, token)
 })
 
-test('integers of 64 bits arrive as numbers', () => {
+test('64-bit integers decode as numbers', () => {
   assert.deepEqual(codec.decode(hex('91 92 01 cf 0000010000000000')), [[1, 2 ** 40]])
   assert.deepEqual(codec.decode(hex('91 92 01 d3 ffffffffffffffff')), [[1, -1]])
   assert.equal(typeof (codec.decode(hex('91 92 01 cf ffffffffffffffff')) as Message[])[0]![1], 'number')
 })
 
-test('lengths that claim more than there is are refused without being believed', () => {
+test('rejects length prefixes that exceed the available bytes', () => {
   for (const head of [
     'db ffffffff',
     'c6 ffffffff',
@@ -189,7 +189,7 @@ test('lengths that claim more than there is are refused without being believed',
   assert.equal(codec.decode(new Uint8Array(0)), undefined)
 })
 
-test('a truncated packet and one with anything behind its end are refused, at every byte', () => {
+test('rejects packets with trailing bytes or truncated at any offset', () => {
   const packet = codec.encode([[2, ['abc', 1e12, -5, new Uint8Array(300), null], true], [0]]).slice()
   assert.ok(codec.decode(packet))
   for (let length = 0; length < packet.length; length++)
@@ -198,14 +198,14 @@ test('a truncated packet and one with anything behind its end are refused, at ev
     assert.equal(codec.decode(Uint8Array.from([...packet, byte])), undefined)
 })
 
-test('arrays in arrays are refused beyond the depth of any message', () => {
+test('rejects arrays nested deeper than any valid message', () => {
   const nested = (depth: number) => Uint8Array.from([...new Array(depth).fill(0x91), 0xc0])
   assert.ok(isWellFormed(nested(DEPTH_MAX), 0, DEPTH_MAX + 1))
   assert.equal(isWellFormed(nested(DEPTH_MAX + 1), 0, DEPTH_MAX + 2), false)
   assert.equal(codec.decode(nested(1_000_000)), undefined)
 })
 
-test('more values than any message holds are refused before they are made', () => {
+test('rejects excessive value counts before allocating', () => {
   const count = ITEMS_COUNT_MAX
   const bomb = new Uint8Array(5 + count).fill(0xc0)
   bomb.set([0xdd, count >>> 24, (count >>> 16) & 0xff, (count >>> 8) & 0xff, count & 0xff])
@@ -215,11 +215,11 @@ test('more values than any message holds are refused before they are made', () =
   assert.equal(isWellFormed(bomb, 0, bomb.length - 1), true)
 })
 
-test('empty arrays end where they begin, also as the last of their parent', () => {
+test('handles empty arrays, including as the last element of their parent', () => {
   assert.deepEqual(codec.decode(hex('92 92 01 92 90 dc0000 91 00')), [[1, [[], []]], [0]])
 })
 
-test('a field check that throws is a refusal', () => {
+test('rejects the packet if a field validator throws', () => {
   const touchy = new Codec([{ kind: 1, name: 'touchy', fields: [() => assert.fail()] }])
   assert.equal(touchy.decode(hex('91 92 01 00')), undefined)
 })

@@ -1,7 +1,6 @@
 /*
- * Wire desk: a messenger whose ports are lists, whose clock is a field, and whose random numbers come from a seed.
- *
- * Sent packets are kept, so that a test can examine and change them, and deliver them to another desk.
+ * Test harness for WireMessenger, with in-memory I/O, a manual clock and seeded randomness. Sent packets are recorded
+ * so that a test can inspect them, tamper with them and deliver them to another harness.
  */
 import {
   isBytes,
@@ -59,7 +58,7 @@ export interface Packet {
   readonly isStream: boolean
 }
 
-/** By the bytes of a packet: the desk that has sent it. */
+/** Maps a packet's bytes to the harness that sent it. */
 const origins = new WeakMap<Uint8Array, Desk>()
 
 export class Desk implements GossipPorts {
@@ -73,7 +72,7 @@ export class Desk implements GossipPorts {
   readonly #rng: () => number
   broadcasts: Message[] = []
   knownAddresses: Set<string> | undefined
-  /** By address: the members that alone can open packets sealed for them. */
+  /** Maps an address to its member ID. Only that member can decrypt packets sealed for it. */
   readonly receivers = new Map<string, string>()
   onMessage: ((sender: Sender, message: Message) => void) | undefined
   nowMs = 0
@@ -149,7 +148,7 @@ export class Desk implements GossipPorts {
     return this.packets.splice(0)
   }
 
-  /** The result of one send: exactly one packet. */
+  /** Sends a message and returns the resulting packet. Throws unless there is exactly one. */
   packetOf(message: Message): Packet {
     this.messenger.send('elsewhere.example:1', message)
     const packets = this.sent()
@@ -157,7 +156,7 @@ export class Desk implements GossipPorts {
     return packets[0]!
   }
 
-  /** Delivers the packet. If this desk challenges it, the desk that has sent it responds. */
+  /** Delivers the packet. If that triggers a challenge, completes the handshake with the sender. */
   take(from: string, packet: Packet): void {
     const { handshakesSent } = this.messenger.counters
     this.takeOnly(from, packet)
@@ -183,7 +182,7 @@ export interface DeskOptions {
   readonly keys?: readonly Uint8Array[]
   readonly limits?: Partial<MessengerLimits>
   readonly wallMs?: number
-  /** Another process of the same node draws other random numbers. */
+  /** Restart count. Each process of the same node gets different random numbers. */
   readonly restarts?: number
   readonly packetsPerKeyMax?: number
 }
@@ -192,7 +191,7 @@ export function droppedCount(counters: MessengerCounters): number {
   return Object.values(counters.dropped).reduce((sum, count) => sum + count, 0)
 }
 
-/** Only the reasons with a count. */
+/** Drop counts by reason, omitting zeros. */
 export function dropsOf(desk: Desk): Record<string, number> {
   return Object.fromEntries(Object.entries(desk.messenger.counters.dropped).filter(([, count]) => count > 0))
 }

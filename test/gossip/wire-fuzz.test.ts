@@ -6,7 +6,7 @@ import { MESSENGER_LIMITS } from '../../gossip/wire/wire-ports.ts'
 import { sized } from '../support/thorough.ts'
 import { Desk, droppedCount, dropsOf, keyOf, LIST, NOTE, QUERY, rngOf, SAY } from './wire-desk.ts'
 
-/** No packet may be refused because of limits before it was examined. */
+/** Limits high enough that no packet is dropped before it is parsed. */
 const UNRATED = {
   ...MESSENGER_LIMITS,
   rates: {
@@ -79,7 +79,7 @@ function anyMessage(rng: Rng): Message {
   }
 }
 
-test('of many junk, cut, altered, repeated and wrongly keyed packets none is heard, and every one is counted', (t) => {
+test('junk, truncated, altered, replayed and wrong-key packets are all dropped and counted', (t) => {
   t.diagnostic(`SEED=${seed}`)
   const rng = rngOf(seed)
   const receiver = new Desk('b', { keys: [keyOf(1), keyOf(2)], limits: UNRATED })
@@ -126,7 +126,7 @@ test('of many junk, cut, altered, repeated and wrongly keyed packets none is hea
   t.diagnostic(JSON.stringify(dropsOf(receiver)))
 })
 
-test('spoiled plain packets and frames never throw, and what is heard of them was declared', (t) => {
+test('corrupted plaintext packets and frames never throw, and only registered messages are delivered', (t) => {
   t.diagnostic(`SEED=${seed}`)
   const rng = rngOf(seed ^ 0x5bd1e995)
   const receiver = new Desk('b', { limits: UNRATED })

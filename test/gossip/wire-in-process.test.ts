@@ -29,7 +29,7 @@ class ScratchStore {
   }
 }
 
-test('datagrams and streams reach the transport of that address, later and in order', () => {
+test('delivers datagrams and streams to the addressed transport, asynchronously and in order', () => {
   const scratch = new ScratchStore()
   const [a, b] = [scratch.transport('a:1'), scratch.transport('b:1')]
   a.transport.sendDatagram('b:1', Uint8Array.of(1))
@@ -43,7 +43,7 @@ test('datagrams and streams reach the transport of that address, later and in or
   assert.deepEqual(scratch.network.counters, { delivered: 2, datagramsLost: 0, streamsFailed: 0 })
 })
 
-test('the bytes belong to the sender again after the call, also those of a Buffer', () => {
+test('the sender may reuse its bytes after the call, even if they are a Buffer', () => {
   const scratch = new ScratchStore()
   const [a, b] = [scratch.transport('a:1'), scratch.transport('b:1')]
   for (const bytes of [Uint8Array.of(1), Buffer.from([1])]) {
@@ -70,7 +70,7 @@ test('nodes that share the registry discover each other, and an address belongs 
   scratch.transport('a:1')
 })
 
-test('transports of different registries do not hear each other', () => {
+test('transports in different registries are isolated', () => {
   const [one, two] = [new ScratchStore(), new ScratchStore()]
   const a = one.transport('a:1')
   const b = two.transport('b:1')
@@ -80,7 +80,7 @@ test('transports of different registries do not hear each other', () => {
   assert.deepEqual(b.events, [])
 })
 
-test('a datagram to nobody is lost, a stream to nobody comes back as a failure', () => {
+test('a datagram to an unknown address is dropped, and a stream reports a failure', () => {
   const scratch = new ScratchStore()
   const { transport, events } = scratch.transport('a:1')
   transport.sendDatagram('nobody:1', Uint8Array.of(1))
@@ -91,7 +91,7 @@ test('a datagram to nobody is lost, a stream to nobody comes back as a failure',
   assert.deepEqual(scratch.network.counters, { delivered: 0, datagramsLost: 1, streamsFailed: 1 })
 })
 
-test('a transport that has stopped sends nothing, gets nothing and is told nothing', () => {
+test('a stopped transport neither sends, receives nor reports failures', () => {
   const scratch = new ScratchStore()
   const [a, b] = [scratch.transport('a:1'), scratch.transport('b:1')]
   a.transport.sendDatagram('b:1', Uint8Array.of(1))
@@ -104,7 +104,7 @@ test('a transport that has stopped sends nothing, gets nothing and is told nothi
   assert.deepEqual([a.events, b.events], [[], []])
 })
 
-test('a full network loses datagrams and fails streams, told once for each address', () => {
+test('a saturated network drops datagrams and fails streams, reporting once per address', () => {
   const scratch = new ScratchStore(10)
   const [a, b] = [scratch.transport('a:1'), scratch.transport('b:1')]
   for (let count = 0; count < 30; count++) a.transport.sendDatagram('b:1', Uint8Array.of(count))

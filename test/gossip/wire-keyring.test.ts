@@ -24,7 +24,7 @@ function whyNot(answer: KeyringAnswer): string {
   return answer.isDone ? '' : answer.why
 }
 
-test('the first key installed seals, later ones open, and use changes which is which', () => {
+test('the first installed key encrypts, later keys only decrypt, and use() switches the primary', () => {
   const keyring = new Keyring(quiet)
   const first = idOf(keyring.install(keyOf(1)))
   const second = idOf(keyring.install(keyOf(2)))
@@ -46,7 +46,7 @@ test('keys have 16, 24 or 32 bytes', () => {
     assert.match(whyNot(keyring.install(keyOf(1, length))), new RegExp(`not ${length}$`))
 })
 
-test('a keyring holds eight keys and says so', () => {
+test('a keyring holds at most eight keys and reports the limit', () => {
   const keyring = new Keyring(quiet)
   for (let at = 0; at < KEYS_COUNT_MAX; at++) idOf(keyring.install(keyOf(at)))
   assert.match(whyNot(keyring.install(keyOf(99))), /holds 8 keys already/)
@@ -64,7 +64,7 @@ test('the primary key cannot be removed, and unknown keys cannot be used or remo
   assert.match(whyNot(keyring.use(second)), /no key with the id/)
 })
 
-test('a list of keys shows names and figures but no key', () => {
+test('listing keys returns names and stats but no key material', () => {
   const keyring = new Keyring(quiet)
   keyring.install(keyOf(0xab))
   const shown = JSON.stringify(keyring.list())
@@ -89,7 +89,7 @@ test('the keyring copies the key it is given', () => {
   assert.deepEqual(other.messages(), [[NOTE, 'hello', 1]])
 })
 
-test('a key that has sealed as much as is safe is worn, and that is told once', () => {
+test('a key that reaches its safe encryption limit is reported as exhausted once', () => {
   const desk = new Desk('a', { keys: [keyOf(1)], packetsPerKeyMax: 3 })
   for (let count = 0; count < 2; count++) desk.packetOf([NOTE, 'x', count])
   assert.equal(desk.keyring.list()[0]!.isWorn, false)
@@ -99,7 +99,7 @@ test('a key that has sealed as much as is safe is worn, and that is told once', 
   assert.equal(desk.keyring.list()[0]!.sealedCount, 7)
 })
 
-test('keys of every length and ids of every length seal and open', () => {
+test('encrypts and decrypts with every key length and id length', () => {
   for (const length of [16, 24, 32]) {
     for (const idLength of [1, 64]) {
       const sender = new Desk('a'.repeat(idLength), { keys: [keyOf(1, length)] })
@@ -113,7 +113,7 @@ test('keys of every length and ids of every length seal and open', () => {
   }
 })
 
-test('nothing of a sealed message can be read on the wire', () => {
+test('an encrypted message exposes no plaintext on the wire', () => {
   const desk = new Desk('a', { keys: [keyOf(1)] })
   const { bytes } = desk.packetOf([NOTE, 'very-secret', 1])
   assert.equal(new TextDecoder('latin1').decode(bytes).includes('very-secret'), false)
@@ -151,7 +151,7 @@ test('keys are rotated among three messengers without losing a packet between an
   assert.deepEqual(dropsOf(desks[0]!), { sealed: 1 })
 })
 
-test('encryption is switched on in a running mesh by two changes, each taken node by node', () => {
+test('encryption can be enabled on a running mesh in two rolling steps', () => {
   const desks = ['a', 'b', 'c'].map((id) => new Desk(id))
   let exchanged = 0
   const exchange = () => {
@@ -181,7 +181,7 @@ test('encryption is switched on in a running mesh by two changes, each taken nod
   assert.deepEqual(desks[0]!.messenger.verification, changes[2])
 })
 
-test('a packet of another key, mesh, sender or path does not open', () => {
+test('decryption fails for a different key, mesh, sender or path', () => {
   const receiver = new Desk('b', { keys: [keyOf(1)] })
   const sender = new Desk('a', { keys: [keyOf(1)] })
   receiver.take('x:1', new Desk('x', { keys: [keyOf(3)] }).packetOf([NOTE, 'x', 1]))
@@ -208,7 +208,7 @@ test('a packet of another key, mesh, sender or path does not open', () => {
   assert.deepEqual(receiver.heard, [])
 })
 
-test('no single flipped bit of a sealed packet gets through', () => {
+test('detects every single-bit flip in an encrypted packet', () => {
   const receiver = new Desk('b', { keys: [keyOf(1)] })
   const { bytes } = new Desk('a', { keys: [keyOf(1)] }).packetOf([QUERY, 7, 'b'])
   for (let bit = 0; bit < bytes.length * 8; bit++) {
@@ -223,7 +223,7 @@ test('no single flipped bit of a sealed packet gets through', () => {
   assert.equal(receiver.heard.length, 1)
 })
 
-test('a packet is heard once however often it is sent', () => {
+test('a replayed packet is delivered only once', () => {
   const receiver = new Desk('b', { keys: [keyOf(1)] })
   const sender = new Desk('a', { keys: [keyOf(1)] })
   const packets = [1, 2, 3].map((count) => sender.packetOf([NOTE, 'x', count]))
@@ -233,7 +233,7 @@ test('a packet is heard once however often it is sent', () => {
   assert.deepEqual(dropsOf(receiver), { replayed: 3 })
 })
 
-test('a stream frame is heard once and does not share its window with datagrams', () => {
+test('a stream frame is delivered once, using a replay window separate from datagrams', () => {
   const receiver = new Desk('b', { keys: [keyOf(1)] })
   const sender = new Desk('a', { keys: [keyOf(1)] })
   sender.messenger.sendReliably('b:1', [NOTE, 'slow', 0])
@@ -253,7 +253,7 @@ function pair(): [sender: Desk, receiver: Desk] {
   return [new Desk('a', { keys: [keyOf(1)] }), new Desk('b', { keys: [keyOf(1)] })]
 }
 
-test('packets are heard once, whatever the wall clocks say and however they step', () => {
+test('packets are delivered once regardless of wall clock skew or jumps', () => {
   const [sender, receiver] = pair()
   const recorded = [1e11, -1e11, 0].map((stepMs, count) => {
     sender.wallNowMs += stepMs
@@ -269,7 +269,7 @@ test('packets are heard once, whatever the wall clocks say and however they step
   assert.deepEqual([sender.heard.length, sender.messenger.counters.handshakesSent], [1, 1])
 })
 
-test('a packet that was withheld for 30 s is stale, for a receiver that knows the sender and for one that does not', () => {
+test('a packet delayed by 30 s is stale, whether or not the receiver knows the sender', () => {
   for (const isKnown of [true, false]) {
     const [sender, receiver] = pair()
     if (isKnown) receiver.take('a:1', sender.packetOf([NOTE, 'x', 0]))
@@ -280,7 +280,7 @@ test('a packet that was withheld for 30 s is stale, for a receiver that knows th
   }
 })
 
-test('a packet cannot be played back after the receiver has forgotten its session', () => {
+test('a packet cannot be replayed after the receiver has dropped its session', () => {
   const [sender, receiver] = pair()
   const recorded = sender.packetOf([NOTE, 'x', 1])
   receiver.take('a:1', recorded)
@@ -289,7 +289,7 @@ test('a packet cannot be played back after the receiver has forgotten its sessio
   assert.deepEqual([receiver.heard.length, dropsOf(receiver)], [1, { stale: 1 }])
 })
 
-test('a sender whose machine was suspended, so that its monotonic clock lags, is heard without a loss', () => {
+test('no packets are lost from a sender whose monotonic clock lags after a suspend', () => {
   const [sender, receiver] = pair()
   receiver.take('a:1', sender.packetOf([NOTE, 'x', 1]))
   receiver.nowMs += 10 * STALE_MS
@@ -297,7 +297,7 @@ test('a sender whose machine was suspended, so that its monotonic clock lags, is
   assert.deepEqual([receiver.heard.length, dropsOf(receiver)], [2, {}])
 })
 
-test('a recorded conversation is not heard by a restarted receiver with the same wall clock, and fills only a bounded queue', () => {
+test('traffic replayed to a restarted receiver with the same wall clock is not delivered, and fills only a bounded queue', () => {
   const [sender, receiver] = pair()
   const packet = sender.packetOf([NOTE, 'x', 1])
   receiver.takeOnly('a:1', packet)
@@ -314,7 +314,7 @@ test('a recorded conversation is not heard by a restarted receiver with the same
   assert.deepEqual([restarted.heard, dropsOf(restarted)], [[], { stale: 10 }])
 })
 
-test('a restarted sender is heard at once, also with an earlier clock, and its former process cannot be played back', () => {
+test('a restarted sender is accepted immediately, even with an earlier clock, and its old packets cannot be replayed', () => {
   const [former, receiver] = pair()
   const recorded = former.packetOf([NOTE, 'former', 1])
   receiver.take('a:1', recorded)
@@ -325,7 +325,7 @@ test('a restarted sender is heard at once, also with an earlier clock, and its f
   assert.deepEqual([receiver.messages(), dropsOf(receiver)], [[[NOTE, 'again', 1]], { replayed: 1 }])
 })
 
-test('the window takes the last 1,024 counts in any order, each once, and nothing older', () => {
+test('the replay window accepts each of the last 1,024 counters once, in any order, and nothing older', () => {
   const window = new ReplayWindow()
   assert.ok(window.accept(5000))
   for (let count = 5000 - WINDOW_COUNT + 1; count < 5000; count++) assert.ok(window.accept(count))
@@ -340,14 +340,14 @@ test('the window takes the last 1,024 counts in any order, each once, and nothin
   assert.ok(window.accept(2 ** 48 - WINDOW_COUNT))
 })
 
-test('the memory of sessions is bounded, and those that go before their time are counted', () => {
+test('the session table is bounded, and early evictions are counted', () => {
   const guard = new ReplayGuard(64)
   for (let session = 0; session < 1000; session++) guard.onProven('a', { session, seconds: 0, counter: 0 }, 0)
   assert.ok(guard.sessionsCount <= 64)
   assert.equal(guard.sessionsForgottenEarlyCount, 1000 - guard.sessionsCount)
 })
 
-test('a packet that is sealed for one member is noise to every other, and older members get what all can open', () => {
+test('only the recipient can decrypt a packet encrypted for it, and older builds get packets any member can decrypt', () => {
   const keys = [keyOf(1)]
   const [a, b, c] = ['a', 'b', 'c'].map((id) => new Desk(id, { keys })) as [Desk, Desk, Desk]
   a.receivers.set('b:1', 'b')

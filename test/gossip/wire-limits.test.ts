@@ -8,7 +8,7 @@ import { RATE_LIMITS, RateLimit } from '../../gossip/wire/rate-limit.ts'
 import { answerAddress, isLiteral, joinAddress, splitAddress } from '../../gossip/wire/socket-address.ts'
 import { decodeHello, encodeHello, HELLO_BYTES_MAX } from '../../gossip/wire/tcp-hello.ts'
 
-test('what is touched stays, what is not touched for a life goes', () => {
+test('the cache keeps accessed entries and expires those idle for their TTL', () => {
   const memory = new Generations<number>(1000, 100)
   memory.set('kept', 1, 0)
   memory.set('left', 2, 0)
@@ -18,7 +18,7 @@ test('what is touched stays, what is not touched for a life goes', () => {
   assert.equal(memory.get('kept', 60_000), undefined)
 })
 
-test('nothing is forgotten before its life is over while there is room', () => {
+test('below capacity, no entry is evicted before its TTL', () => {
   for (const offsetMs of [0, 1, 999, 1000, 1001]) {
     const memory = new Generations<number>(1000, 100)
     memory.set('early', 0, 0)
@@ -28,7 +28,7 @@ test('nothing is forgotten before its life is over while there is room', () => {
   }
 })
 
-test('a full memory forgets the half that was not touched lately, and counts it', () => {
+test('a full cache evicts and counts the less recently used half', () => {
   const memory = new Generations<number>(1e9, 10)
   for (let at = 0; at < 8; at++) memory.set(`${at}`, at, 0)
   assert.equal(memory.get('0', 0), 0)
@@ -40,7 +40,7 @@ test('a full memory forgets the half that was not touched lately, and counts it'
   assert.throws(() => new Generations(1, 1), /needs capacity/)
 })
 
-test('a source has a burst and then its rate, however long it was silent', () => {
+test('a source gets one burst and then its steady rate, however long it was idle', () => {
   const limit = new RateLimit(RATE_LIMITS, 0)
   const admitted = (nowMs: number, count: number) =>
     Array.from({ length: count }, () => limit.admit('a:1', true, nowMs)).filter(Boolean).length
@@ -50,7 +50,7 @@ test('a source has a burst and then its rate, however long it was silent', () =>
   assert.equal(limit.counters.refusedSource, 600 + 900 + 600)
 })
 
-test('altogether no more than the whole is admitted, whoever asks', () => {
+test('the global rate limit holds across all sources', () => {
   const limit = new RateLimit(RATE_LIMITS, 0)
   let admittedCount = 0
   for (let at = 0; at < 50_000; at++) if (limit.admit(`m:${at % 5000}`, true, 0)) admittedCount++
@@ -66,14 +66,14 @@ test('the table of sources is bounded', () => {
   assert.ok(limit.sourcesForgottenEarlyCount > 9000)
 })
 
-test('sources that have fallen silent cost nothing', () => {
+test('idle sources use no memory', () => {
   const limit = new RateLimit(RATE_LIMITS, 0)
   for (let at = 0; at < 5000; at++) limit.admit(`s:${at}`, true, 0)
   limit.admit('last:1', true, 10_000)
   assert.equal(limit.sourcesCount, 1)
 })
 
-test('a clock that stands still or goes back gives no tokens and takes none', () => {
+test('a stalled or backward clock neither adds nor removes tokens', () => {
   const limit = new RateLimit(RATE_LIMITS, 1000)
   for (let at = 0; at < 400; at++) assert.ok(limit.admit('a:1', true, 1000 - at))
   assert.equal(limit.admit('a:1', true, 0), false)
@@ -86,7 +86,7 @@ function namesWith(limits: Partial<typeof HOST_NAME_LIMITS> = {}): { names: Host
 
 const datagram = { port: 1, bytes: new Uint8Array([1, 2]) }
 
-test('a name is looked up once, and what waited for it is sent then', () => {
+test('a hostname is resolved once, and queued datagrams are then sent', () => {
   const { names, lookups } = namesWith()
   const bytes = new Uint8Array([1, 2])
   assert.equal(names.hostFor('n', { port: 1, bytes }, 0), undefined)
@@ -100,7 +100,7 @@ test('a name is looked up once, and what waited for it is sent then', () => {
   assert.deepEqual(lookups, ['n'])
 })
 
-test('a name that was found keeps its address while it is looked up again, also in vain', () => {
+test('a resolved hostname keeps its address during a refresh, even if the refresh fails', () => {
   const { names, lookups } = namesWith()
   names.hostFor('n', datagram, 0)
   names.onAnswer('n', '10.0.0.1', 0)
@@ -113,7 +113,7 @@ test('a name that was found keeps its address while it is looked up again, also 
   assert.equal(names.hostFor('n', datagram, 32_003), '10.0.0.2')
 })
 
-test('a name that is not found loses what waited and is not asked for again at once', () => {
+test('a failed lookup drops queued datagrams and is not retried immediately', () => {
   const { names, lookups } = namesWith()
   names.hostFor('n', datagram, 0)
   assert.deepEqual(names.onAnswer('n', undefined, 1), [])
@@ -123,7 +123,7 @@ test('a name that is not found loses what waited and is not asked for again at o
   assert.deepEqual(lookups, ['n', 'n'])
 })
 
-test('names and the datagrams that wait for them are bounded', () => {
+test('cached hostnames and queued datagrams are bounded', () => {
   const { names } = namesWith({ namesCountMax: 4, waitingCountMax: 2 })
   for (let at = 0; at < 5; at++) names.hostFor('a', datagram, 0)
   assert.equal(names.counters.datagramsLost, 3)
@@ -133,7 +133,7 @@ test('names and the datagrams that wait for them are bounded', () => {
   assert.deepEqual(names.onAnswer('a', '10.0.0.1', 1), [])
 })
 
-test('addresses have one spelling', () => {
+test('addresses are normalized', () => {
   assert.equal(joinAddress('10.0.0.1', 7), '10.0.0.1:7')
   assert.equal(joinAddress('::1', 7), '[::1]:7')
   assert.equal(joinAddress('::ffff:10.0.0.1', 7), '10.0.0.1:7')
@@ -142,7 +142,7 @@ test('addresses have one spelling', () => {
   assert.ok(isLiteral('10.0.0.1') && isLiteral('::1') && !isLiteral('node-1'))
 })
 
-test('a peer is answered where it says only if it came from there or is a member', () => {
+test("a peer's advertised address is used only if it matches the source or belongs to a member", () => {
   const known = (address: string) => address === 'member.example:7'
   assert.equal(answerAddress('10.0.0.1:7', '10.0.0.1', known), '10.0.0.1:7')
   assert.equal(answerAddress('10.0.0.1:7', '::ffff:10.0.0.1', known), '10.0.0.1:7')
@@ -152,7 +152,7 @@ test('a peer is answered where it says only if it came from there or is a member
   assert.equal(answerAddress('10.9.9.9:7', '10.0.0.1', known), '10.0.0.1:7')
 })
 
-test('frames come out as they went in, wherever the stream is cut', () => {
+test('frames round-trip at every chunk boundary', () => {
   const frames = [1, 2, 300, 5000, 70_000].map((length, at) => Buffer.alloc(length, at + 1))
   const stream = Buffer.concat(frames.map(framed))
   for (const cut of [1, 2, 3, 5, 7, 1000, 65_536, stream.length]) {
@@ -166,7 +166,7 @@ test('frames come out as they went in, wherever the stream is cut', () => {
   }
 })
 
-test('a frame longer than the limit ends the stream before anything is held for it', () => {
+test('an oversized frame ends the stream before any buffer is allocated', () => {
   const reader = new FrameReader(1000)
   assert.equal(
     reader.onBytes(Buffer.from([0xff, 0xff, 0xff, 0xff, 1]), () => true),
@@ -187,7 +187,7 @@ test('a frame longer than the limit ends the stream before anything is held for 
   )
 })
 
-test('a claimed length gets memory only as its bytes come', () => {
+test('memory is allocated as bytes arrive, not from the declared length', () => {
   const reader = new FrameReader(16_000_000)
   const head = Buffer.alloc(4)
   head.writeUInt32BE(16_000_000)
@@ -200,7 +200,7 @@ test('a claimed length gets memory only as its bytes come', () => {
   }
 })
 
-test('a frame that is refused ends the reading', () => {
+test('reading stops after a rejected frame', () => {
   const reader = new FrameReader(1000)
   let count = 0
   const stream = Buffer.concat([framed(Buffer.alloc(5)), framed(Buffer.alloc(5))])
@@ -211,7 +211,7 @@ test('a frame that is refused ends the reading', () => {
   assert.equal(count, 1)
 })
 
-test('a hello names the mesh and an address, and nothing else passes for one', () => {
+test('a hello is valid only if it names the mesh and an address', () => {
   const hello = encodeHello('mesh', '10.0.0.1:7946')
   assert.equal(decodeHello(hello, 'mesh'), '10.0.0.1:7946')
   assert.equal(decodeHello(hello, 'mess'), undefined)

@@ -20,7 +20,7 @@ function sized(bytes: number): Message {
   throw new Error(`no message has ${bytes} bytes`)
 }
 
-test('a message arrives with the id of its sender, the address it came from, and its path', () => {
+test('a message arrives with its sender id, source address and path', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
   a.messenger.send(b.address, [QUERY, 1, 'b'])
   a.messenger.sendReliably(b.address, [QUERY, 2, 'b'])
@@ -31,7 +31,7 @@ test('a message arrives with the id of its sender, the address it came from, and
   ])
 })
 
-test('a plain header costs 22 bytes and the id', () => {
+test('a plaintext header takes 22 bytes plus the id', () => {
   assert.equal(
     new Desk('abc').packetOf([QUERY, 1, 'b']).bytes.length,
     22 + 3 + 1 + codec.sizeOf([QUERY, 1, 'b']),
@@ -41,7 +41,7 @@ test('a plain header costs 22 bytes and the id', () => {
 for (const keys of [[], [keyOf(1)]]) {
   const mode = keys.length === 0 ? 'plain' : 'sealed'
 
-  test(`a ${mode} message goes by datagram as long as all of it fits into 1400 bytes, else by stream`, () => {
+  test(`a ${mode} message is sent by datagram if the packet fits in 1400 bytes, otherwise by stream`, () => {
     const [a, b] = [new Desk('a', { keys }), new Desk('b', { keys })]
     const fitting = sized(a.messenger.messageBytesMax)
     const packet = a.packetOf(fitting)
@@ -54,7 +54,7 @@ for (const keys of [[], [keyOf(1)]]) {
     assert.equal(b.heard.length, 2)
   })
 
-  test(`the room left in a ${mode} datagram is filled with broadcasts`, () => {
+  test(`free space in a ${mode} datagram is filled with broadcasts`, () => {
     const [a, b] = [new Desk('a', { keys }), new Desk('b', { keys })]
     a.broadcasts = Array.from({ length: 40 }, (_, at): Message => [NOTE, `note-${at}`, 10 ** 12 + at])
     let rounds = 0
@@ -71,7 +71,7 @@ for (const keys of [[], [keyOf(1)]]) {
     assert.equal(a.messenger.counters.messagesSent, 42)
   })
 
-  test(`many messages are packed into as few ${mode} datagrams as they fit in, in order`, () => {
+  test(`messages are packed in order into as few ${mode} datagrams as possible`, () => {
     const [a, b] = [new Desk('a', { keys }), new Desk('b', { keys })]
     a.broadcasts = [[NOTE, 'not-asked-for', 0]]
     const notes = Array.from({ length: 200 }, (_, at): Message => [NOTE, `note-${at}`, 10 ** 12 + at])
@@ -88,14 +88,14 @@ for (const keys of [[], [keyOf(1)]]) {
   })
 }
 
-test('broadcasts that do not fit into the room they were offered are a fault of the program', () => {
+test('broadcasts that exceed the offered space are a programming error', () => {
   const a = new Desk('a')
   a.broadcasts = [[NOTE, 'x', 1]]
   Object.assign(a.broadcasts, { filter: () => [say(1300)] })
   assert.throws(() => a.messenger.send('b:1', say(500)), /packed an oversized datagram of 1\d\d\d bytes/)
 })
 
-test('of many messages the one that no datagram holds goes by stream, the others do not', () => {
+test('in a batch, only the message too large for a datagram is sent by stream', () => {
   const a = new Desk('a')
   a.messenger.sendPacked('b:1', [[NOTE, 'x', 1], say(5000), [NOTE, 'y', 2]])
   assert.deepEqual(
@@ -106,7 +106,7 @@ test('of many messages the one that no datagram holds goes by stream, the others
   assert.deepEqual(a.sent(), [])
 })
 
-test('a message that no stream holds is not sent, and counted', () => {
+test('a message too large for a stream is dropped and counted', () => {
   const a = new Desk('a')
   a.messenger.sendReliably('b:1', say(STREAM_BYTES_MAX))
   assert.deepEqual(a.sent(), [])
@@ -120,7 +120,7 @@ test('a message that no stream holds is not sent, and counted', () => {
   assert.equal(c.heard.length, 1)
 })
 
-test('what one packet holds survives that its bytes are used again', () => {
+test('decoded messages survive reuse of the packet buffer', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
   const packet = a.packetOf(say(100))
   b.take('a:1', packet)
@@ -128,7 +128,7 @@ test('what one packet holds survives that its bytes are used again', () => {
   assert.deepEqual(b.messages(), [say(100)])
 })
 
-test('each kind of bad packet is dropped for its own reason and reaches nobody', () => {
+test('each kind of invalid packet is dropped with its own reason and never delivered', () => {
   const a = new Desk('a')
   const b = new Desk('b')
   const good = a.packetOf([QUERY, 1, 'b']).bytes
@@ -178,7 +178,7 @@ test('bad frames of a stream are dropped and counted like datagrams', () => {
   assert.equal(b.messenger.counters.streamsReceived, 3)
 })
 
-test('an id that no packet could carry is refused at once', () => {
+test('rejects an id that cannot be encoded in a packet', () => {
   for (const id of ['', 'a b', 'é', 'x'.repeat(65)])
     assert.throws(() => new Desk(id), /is not a valid member id/)
 })
@@ -189,7 +189,7 @@ test('a label has one to 255 bytes', () => {
   packetLabel('é'.repeat(127))
 })
 
-test('one source cannot send more than its share, and others are heard all the same', () => {
+test('rate-limiting one source does not affect others', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
   const packet = a.packetOf([QUERY, 1, 'b'])
   for (let count = 0; count < 1000; count++) b.take('10.0.0.1:1', packet)
@@ -202,7 +202,7 @@ test('one source cannot send more than its share, and others are heard all the s
   assert.deepEqual(dropsOf(b), { rate: 1400 })
 })
 
-test('a flood from ever new addresses leaves members their part of the whole', () => {
+test("a flood from ever-changing addresses does not consume the members' share of the rate limit", () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
   b.knownAddresses = new Set(['member:1'])
   const packet = a.packetOf([QUERY, 1, 'b'])
@@ -213,7 +213,7 @@ test('a flood from ever new addresses leaves members their part of the whole', (
   assert.ok(b.messenger.rateLimit.sourcesCount <= 16_384)
 })
 
-test('streams of members are not rated, those of strangers are', () => {
+test('streams from unknown peers are rate-limited, but streams from members are not', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
   b.knownAddresses = new Set(['member:1'])
   a.messenger.sendReliably('b:1', [QUERY, 1, 'b'])
@@ -223,7 +223,7 @@ test('streams of members are not rated, those of strangers are', () => {
   assert.equal(b.heard.length, 1400)
 })
 
-test('after two milliseconds of work the rest of a turn is dropped, and the next turn begins anew', () => {
+test('after 2 ms of work in one event loop turn, remaining packets are dropped until the next turn', () => {
   const [a, b] = [new Desk('a'), new Desk('b', { limits: { turnDatagramsMin: 0 } })]
   const packet = a.packetOf([QUERY, 1, 'b'])
   b.onMessage = () => {
@@ -248,7 +248,7 @@ test('a slow machine loses no heartbeat: the first 16 datagrams of a turn are re
   assert.deepEqual([b.heard.length, dropsOf(b)], [16, { budget: 16 }])
 })
 
-test('a receiver that throws leaves the messenger in order', () => {
+test('the messenger keeps working after a receiver throws', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
   b.knownAddresses = new Set()
   const packet = a.packetOf([QUERY, 1, 'b'])
@@ -258,7 +258,7 @@ test('a receiver that throws leaves the messenger in order', () => {
   assert.equal(b.sent().length, 1)
 })
 
-test('strangers are answered with no more bytes than they sent, and without broadcasts', () => {
+test('replies to unknown peers carry no broadcasts and no more bytes than they sent', () => {
   const a = new Desk('asker')
   const b = new Desk('b')
   b.knownAddresses = new Set()
@@ -293,7 +293,7 @@ test('strangers are answered with no more bytes than they sent, and without broa
   assert.equal(b.sent().length, 1)
 })
 
-test('whatever a stranger asks, what it is sent back never exceeds what it sent', () => {
+test('no request from an unknown peer causes traffic amplification', () => {
   const a = new Desk('asker')
   const b = new Desk('b')
   b.knownAddresses = new Set()
@@ -314,7 +314,7 @@ test('whatever a stranger asks, what it is sent back never exceeds what it sent'
   assert.ok(repliedBytes > requestBytes / 2)
 })
 
-test('members, streams and holders of a key are answered in full', () => {
+test('members, streams and key holders get full replies', () => {
   const answers = (requester: Desk, answerer: Desk, isReliable: boolean) => {
     answerer.broadcasts = [[NOTE, 'gossip', 1]]
     answerer.onMessage = (sender) => answerer.messenger.send(sender.address, say(1000))
@@ -336,7 +336,7 @@ test('members, streams and holders of a key are answered in full', () => {
   assert.deepEqual(keyed.broadcasts, [])
 })
 
-test('the memory of strangers is bounded', () => {
+test('the unknown peer table is bounded', () => {
   const credit = new StrangerCredit(100)
   for (let count = 0; count < 1000; count++) credit.onQuestion(`s:${count}`, 50, 0)
   assert.ok(credit.strangersCount <= 100)
@@ -344,7 +344,7 @@ test('the memory of strangers is bounded', () => {
   assert.equal(credit.leftFor('s:0', 0), undefined)
 })
 
-test('the figures of what was sent and what arrived agree', () => {
+test('send and receive stats match', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
   a.messenger.send('b:1', [QUERY, 1, 'b'])
   a.messenger.send('b:1', [LIST, new Array(3000).fill(70_000)])

@@ -79,7 +79,7 @@ async function closed(socket: net.Socket): Promise<void> {
   if (!socket.destroyed) await new Promise((resolve) => socket.once('close', resolve))
 }
 
-/** Polls a value that has no event. */
+/** Polls a condition for which no event is emitted. */
 async function becomes(isTrue: () => boolean): Promise<void> {
   while (!isTrue()) await new Promise((resolve) => setImmediate(resolve))
 }
@@ -92,7 +92,7 @@ async function stillWorks(t: TestContext, server: Opened): Promise<void> {
   assert.deepEqual(server.heard.at(-1), { from: client.address, bytes: Uint8Array.of(42) })
 }
 
-test('messages arrive whole and in order, with the address where the sender listens', async (t) => {
+test("messages arrive intact and in order, with the sender's listen address", async (t) => {
   const [a, b] = [await Opened.open(t), await Opened.open(t)]
   const messages = [1, 10, 100_000, 3_000_000, 5].map((length) => new Uint8Array(randomBytes(length)))
   for (const message of messages) {
@@ -113,7 +113,7 @@ test('messages arrive whole and in order, with the address where the sender list
   assert.equal(b.tcp.counters.framesReceived, messages.length)
 })
 
-test('a port that is taken gives a clear error, and a later opening works', async (t) => {
+test('a port in use gives a clear error, and opening later succeeds', async (t) => {
   const first = await Opened.open(t)
   const { port } = first.tcp
   await assert.rejects(Opened.open(t, {}, { port }), {
@@ -123,7 +123,7 @@ test('a port that is taken gives a clear error, and a later opening works', asyn
   await stillWorks(t, await Opened.open(t, {}, { port }))
 })
 
-test('a peer that is not there is a failure, told in a later turn', async (t) => {
+test('an unreachable peer is reported asynchronously as a failure', async (t) => {
   const [a, gone] = [await Opened.open(t), await Opened.open(t)]
   await gone.tcp.close()
   a.tcp.sendStream(gone.address, Uint8Array.of(1))
@@ -135,7 +135,7 @@ test('a peer that is not there is a failure, told in a later turn', async (t) =>
   assert.equal(a.tcp.counters.dialsFailed, 1)
 })
 
-test('a dial that leads nowhere is given up', async (t) => {
+test('an unanswered dial times out', async (t) => {
   const a = await Opened.open(t, { dialMs: 40 })
   a.tcp.sendStream('192.0.2.1:9', Uint8Array.of(1))
   await a.until(() => a.failed.length === 1)
@@ -143,7 +143,7 @@ test('a dial that leads nowhere is given up', async (t) => {
   assert.equal(a.tcp.counters.framesFailed, 1)
 })
 
-test('after a failure the peer rests, then it is dialled again', async (t) => {
+test('a failed peer is redialed after a backoff', async (t) => {
   const gone = await Opened.open(t)
   await gone.tcp.close()
   const a = await Opened.open(t, { backOffMinMs: 30, backOffMaxMs: 30 })
@@ -162,7 +162,7 @@ test('after a failure the peer rests, then it is dialled again', async (t) => {
   assert.deepEqual(back.heard[0], { from: a.address, bytes: Uint8Array.of(3) })
 })
 
-test('a peer that comes back after its end is reached by a new connection', async (t) => {
+test('a restarted peer is reached over a new connection', async (t) => {
   const a = await Opened.open(t, { backOffMinMs: 1, backOffMaxMs: 1 })
   const former = await Opened.open(t)
   a.tcp.sendStream(former.address, Uint8Array.of(1))
@@ -176,7 +176,7 @@ test('a peer that comes back after its end is reached by a new connection', asyn
   assert.ok(a.tcp.counters.dialled >= 2)
 })
 
-test('what no stream can carry is refused and told', async (t) => {
+test('an unsendable message is refused and reported', async (t) => {
   const a = await Opened.open(t, { frameBytesMax: 1000 })
   a.tcp.sendStream('127.0.0.1:1', new Uint8Array(1001))
   a.tcp.sendStream('nonsense', Uint8Array.of(1))
@@ -214,7 +214,7 @@ test('the queue for a peer that does not read is bounded by count and by bytes',
   await b.until(() => b.failed.length === 1)
 })
 
-test('what a peer does not take in time has failed', async (t) => {
+test('a send fails if the peer does not read it in time', async (t) => {
   const deaf = await deafPeer(t)
   const a = await Opened.open(t, { deliveryMs: 40 })
   a.tcp.sendStream(deaf, new Uint8Array(12_000_000))
@@ -222,7 +222,7 @@ test('what a peer does not take in time has failed', async (t) => {
   assert.equal(a.tcp.counters.framesFailed, 1)
 })
 
-test('connections that nobody uses are closed by the side that dialled, and forgotten', async (t) => {
+test('idle connections are closed and removed by the dialing side', async (t) => {
   const [a, b] = [await Opened.open(t, { outboundIdleMs: 30 }), await Opened.open(t)]
   a.tcp.sendStream(b.address, Uint8Array.of(1))
   await b.until(() => b.heard.length === 1)
@@ -233,7 +233,7 @@ test('connections that nobody uses are closed by the side that dialled, and forg
   await b.until(() => b.heard.length === 2)
 })
 
-test('the table of peers is bounded: the idlest gives way, and when none is idle the newcomer is refused', async (t) => {
+test('a full peer table evicts the longest-idle peer, or refuses the new one if none is idle', async (t) => {
   const a = await Opened.open(t, { outboundCountMax: 2 })
   const peers = [await Opened.open(t), await Opened.open(t), await Opened.open(t)]
   for (const peer of peers) {
@@ -249,7 +249,7 @@ test('the table of peers is bounded: the idlest gives way, and when none is idle
   assert.equal(b.tcp.counters.framesRefused, 1)
 })
 
-test('closing lets what was sent arrive', async (t) => {
+test('closing flushes pending messages', async (t) => {
   const [a, b] = [await Opened.open(t), await Opened.open(t)]
   a.tcp.sendStream(b.address, Uint8Array.of(1))
   await b.until(() => b.heard.length === 1)
@@ -260,7 +260,7 @@ test('closing lets what was sent arrive', async (t) => {
   assert.equal(a.tcp.counters.framesRefused, 1)
 })
 
-test('whoever does not begin with a hello to this mesh is closed at once', async (t) => {
+test('a connection that does not start with a hello for this mesh is closed immediately', async (t) => {
   const server = await Opened.open(t)
   const openings = [
     Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'),
@@ -283,7 +283,7 @@ test('whoever does not begin with a hello to this mesh is closed at once', async
   await stillWorks(t, server)
 })
 
-test('whoever says nothing, or half a hello, is closed after a while', async (t) => {
+test('a connection with a missing or partial hello times out', async (t) => {
   const server = await Opened.open(t, { helloMs: 40 })
   const silent = await dial(t, server)
   const half = await dial(t, server)
@@ -293,7 +293,7 @@ test('whoever says nothing, or half a hello, is closed after a while', async (t)
   await stillWorks(t, server)
 })
 
-test('a length beyond the limit closes the connection before anything is kept for it', async (t) => {
+test('an oversized length closes the connection before any buffer is allocated', async (t) => {
   const server = await Opened.open(t)
   for (const length of [
     Buffer.from([0xff, 0xff, 0xff, 0xff]),
@@ -309,7 +309,7 @@ test('a length beyond the limit closes the connection before anything is kept fo
   await stillWorks(t, server)
 })
 
-test('half a frame is held for a limited time, however its bytes trickle', async (t) => {
+test('a partial frame times out even if bytes keep trickling in', async (t) => {
   const server = await Opened.open(t, { frameMs: 60 })
   const socket = await dial(t, server)
   socket.write(Buffer.concat([HELLO, Buffer.from([0, 0, 1, 0, 7])]))
@@ -321,7 +321,7 @@ test('half a frame is held for a limited time, however its bytes trickle', async
   await stillWorks(t, server)
 })
 
-test('half frames of all connections together are bounded', async (t) => {
+test('partial frame memory is bounded across all connections', async (t) => {
   const server = await Opened.open(t, { frameBytesMax: 100_000, halfFramesBytesMax: 250_000 })
   const half = Buffer.concat([HELLO, framed(Buffer.alloc(100_000)).subarray(0, 90_000)])
   const sockets = await Promise.all([1, 2, 3, 4, 5].map(() => dial(t, server)))
@@ -333,7 +333,7 @@ test('half frames of all connections together are bounded', async (t) => {
   await stillWorks(t, server)
 })
 
-test('connections are limited in all and for one host, and those that end make room', async (t) => {
+test('connections are limited globally and per host, and closing one frees capacity', async (t) => {
   const perHost = await Opened.open(t, { inboundPerHostMax: 3 })
   const sockets = []
   for (let count = 0; count < 3; count++) sockets.push(await dial(t, perHost))
@@ -350,7 +350,7 @@ test('connections are limited in all and for one host, and those that end make r
   assert.equal(all.tcp.inboundCount, 3)
 })
 
-test('a connection on which nothing more comes is closed in the end', async (t) => {
+test('an idle inbound connection is eventually closed', async (t) => {
   const server = await Opened.open(t, { inboundIdleMs: 40 })
   const socket = await dial(t, server)
   socket.write(HELLO)
@@ -358,7 +358,7 @@ test('a connection on which nothing more comes is closed in the end', async (t) 
   assert.equal(server.tcp.counters.closedIdle, 1)
 })
 
-test('an answer goes to the host it was asked from, unless a member lives where the hello says', async (t) => {
+test("replies go to the source host unless the hello advertises a member's address", async (t) => {
   const claimed = framed(encodeHello('mesh', 'victim.example:9'))
   const [wary, informed] = [
     await Opened.open(t),
@@ -373,7 +373,7 @@ test('an answer goes to the host it was asked from, unless a member lives where 
   assert.equal(informed.heard[0]!.from, 'victim.example:9')
 })
 
-test('a receiver that throws is reported, and its connection and the others live on', async (t) => {
+test('a receiver exception is reported, and all connections stay open', async (t) => {
   const reports: string[] = []
   let count = 0
   const server: Opened = await Opened.open(
@@ -391,7 +391,7 @@ test('a receiver that throws is reported, and its connection and the others live
   await stillWorks(t, server)
 })
 
-test('many hostile connections at once harm nobody', async (t) => {
+test('withstands many concurrent hostile connections', async (t) => {
   const server = await Opened.open(t, { helloMs: 600, frameMs: 600 })
   const hostile = await Promise.all(
     Array.from({ length: 100 }, async (_, at) => {

@@ -85,7 +85,7 @@ test('a datagram arrives with the address of its sender', async (t) => {
   assert.deepEqual(b.heard, [{ from: a.address, bytes: Uint8Array.of(1, 2, 3) }])
 })
 
-test('a port that is taken gives a clear error, and a later opening works', async (t) => {
+test('a port in use gives a clear error, and opening later succeeds', async (t) => {
   const first = await open(t)
   const { port } = first.udp
   await assert.rejects(open(t, { port }), {
@@ -98,14 +98,14 @@ test('a port that is taken gives a clear error, and a later opening works', asyn
   await second.hasHeard(1)
 })
 
-test('a host that is not ours gives a clear error', async (t) => {
+test('binding to a non-local address gives a clear error', async (t) => {
   await assert.rejects(
     open(t, { host: '192.0.2.1' }),
     /cannot bind UDP 192\.0\.2\.1:0 for gossip: EADDRNOTAVAIL/,
   )
 })
 
-test('closing twice is closing once, and nothing is sent or heard after it', async (t) => {
+test('close is idempotent, and nothing is sent or received afterward', async (t) => {
   const [a, b] = [await open(t), await open(t)]
   await Promise.all([a.udp.close(), a.udp.close()])
   await a.udp.close()
@@ -113,7 +113,7 @@ test('closing twice is closing once, and nothing is sent or heard after it', asy
   assert.deepEqual([a.udp.counters.sent, a.udp.counters.sendsFailed], [0, 0])
 })
 
-test('what cannot be sent is counted and harms nobody', async (t) => {
+test('send failures are counted and otherwise harmless', async (t) => {
   const [a, b] = [await open(t), await open(t)]
   const counted = async (name: 'sendsTooLong' | 'sendsFailed', to: string, bytes: Uint8Array) => {
     a.udp.sendDatagram(to, bytes)
@@ -125,7 +125,7 @@ test('what cannot be sent is counted and harms nobody', async (t) => {
   await b.hasHeard(1)
 })
 
-test('nobody listening there is no error', async (t) => {
+test('sending to a closed port is not an error', async (t) => {
   const [a, b, gone] = [await open(t), await open(t), await open(t)]
   await gone.udp.close()
   for (let count = 0; count < 20; count++) {
@@ -136,7 +136,7 @@ test('nobody listening there is no error', async (t) => {
   await b.hasHeard(1)
 })
 
-test('a name is looked up once and its datagrams wait for it', async (t) => {
+test('a hostname is resolved once, and its datagrams are queued meanwhile', async (t) => {
   const [a, b] = [await open(t), await open(t)]
   for (let count = 0; count < 5; count++) a.udp.sendDatagram(`localhost:${b.udp.port}`, Uint8Array.of(count))
   await b.hasHeard(5)
@@ -147,7 +147,7 @@ test('a name is looked up once and its datagrams wait for it', async (t) => {
   assert.equal(a.udp.names.counters.lookups, 1)
 })
 
-test('a receiver that throws is reported and the socket lives on', async (t) => {
+test('a receiver exception is reported, and the socket stays open', async (t) => {
   const reports: string[] = []
   let count = 0
   const b = await open(t, {
@@ -167,7 +167,7 @@ test('a receiver that throws is reported and the socket lives on', async (t) => 
   assert.equal(b.udp.counters.handlerErrors, 2)
 })
 
-test('every turn of the event loop that brings datagrams is announced before them', async (t) => {
+test('the start of each event loop turn is signaled before its datagrams are delivered', async (t) => {
   const order: string[] = []
   let finish = () => {}
   const finished = new Promise<void>((resolve) => (finish = resolve))
@@ -229,7 +229,7 @@ async function flood(packets: readonly Uint8Array[], port: number, durationMs: n
 for (const keys of [[], [keyOf(1)]]) {
   const mode = keys.length === 0 ? 'without' : 'with'
 
-  test(`a node ${mode} keys survives 20,000 bad datagrams a second and answers an honest one among them`, async (t) => {
+  test(`a node ${mode} keys survives 20,000 bad datagrams per second and still replies to a valid one`, async (t) => {
     const server = await openMessenger(t, 'server', keys)
     const client = await openMessenger(t, 'client', keys, server.address)
     const good = new Desk('client', { keys }).packetOf([QUERY, 1, 'server']).bytes
@@ -246,7 +246,7 @@ for (const keys of [[], [keyOf(1)]]) {
     const hasReply = async (mayGoOn: () => boolean) => {
       const first = ++sequence
       const hasAnswer = () => client.messages.some(({ message }) => (message[2] as number) >= first)
-      // A datagram may be lost, so the client asks again.
+      // A datagram may be lost, so the client retries.
       for (; !hasAnswer() && mayGoOn(); sequence++) {
         client.messenger.send(server.address, [QUERY, sequence, 'server'])
         await Promise.race([client.nextHeard(), new Promise((resolve) => setTimeout(resolve, 20))])

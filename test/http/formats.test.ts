@@ -41,7 +41,7 @@ async function send(path: string, headers = {}, sent?: unknown, { url } = stage)
 }
 const unpacked = async (path: string, sent?: unknown) => unpackr.unpack((await send(path, PACKED, sent)).body)
 
-test('short and long responses are compressed with br or gzip, and hold the same bytes', async () => {
+test('short and long responses round-trip through br and gzip', async () => {
   for (const length of [5000, 2_000_000]) {
     await send('/', {}, ['SET', 'k', textOf(length)])
     const plain = await send('/get/k')
@@ -56,7 +56,7 @@ test('short and long responses are compressed with br or gzip, and hold the same
   assert.equal((await send('/metrics', GZIP)).coding, 'gzip')
 })
 
-test('the weights of accept-encoding choose the compression', async () => {
+test('Accept-Encoding q-values select the compression', async () => {
   await send('/', {}, ['SET', 'k', textOf(5000)])
   for (const [accepted, coding] of Object.entries({
     'gzip, deflate, br': 'br',
@@ -72,7 +72,7 @@ test('the weights of accept-encoding choose the compression', async () => {
     assert.equal((await send('/get/k', { 'accept-encoding': accepted })).coding, coding, accepted)
 })
 
-test('small responses, random bytes and event streams leave as they are', async () => {
+test('small responses, random bytes and event streams are sent uncompressed', async () => {
   await send('/', {}, ['SET', 'k', textOf(4000)])
   assert.equal((await send('/get/k', GZIP)).coding, undefined)
   await send('/set/k', {}, randomBytes(100_000))
@@ -107,7 +107,7 @@ test('the replies to several commands are compressed together only with http-com
     })
 })
 
-test('long responses are compressed beside the event loop, a few at a time, and no response waits', async () => {
+test('long responses are compressed off the event loop, with bounded concurrency and no queueing', async () => {
   const compression = new Compression(stage.node.state.config, unguarded)
   const head = { method: 'GET', headers: new Map(Object.entries(GZIP)) } as unknown as HttpHead
   const sent: HttpAnswer[] = []
@@ -128,7 +128,7 @@ test('long responses are compressed beside the event loop, a few at a time, and 
   }
 })
 
-test('a response that is being compressed keeps its place, also if the client has closed its side', async () => {
+test('a response stays in order while being compressed, even if the client has half-closed', async () => {
   await send('/', {}, ['SET', 'k', textOf(1_000_000)])
   const get = (path: string) => `GET ${path} HTTP/1.1\r\nhost: localhost\r\naccept-encoding: gzip\r\n\r\n`
   const gone = await stage.connect(get('/get/k'))
@@ -148,7 +148,7 @@ test('a compressed request body is refused before it is read', async () => {
   assert.deepEqual(await unpacked('/exists/bomb'), { result: 0 })
 })
 
-test('REST in MessagePack keeps bytes, integers of 64 bits, nulls, errors and nested arrays', async () => {
+test('REST with MessagePack preserves bytes, 64-bit integers, nulls, errors and nested arrays', async () => {
   for (const length of [1, 255, 256, 65_535, 65_536]) {
     const value = randomBytes(length)
     assert.deepEqual(await unpacked('/set/k', value), { result: 'OK' })
@@ -171,7 +171,7 @@ test('REST in MessagePack keeps bytes, integers of 64 bits, nulls, errors and ne
   assert.match((await unpacked('/', [])).error, /^ERR empty command/)
 })
 
-test('items, management and refusals come in MessagePack too, and the OpenAPI document says so', async () => {
+test('item, management and error responses also support MessagePack, as the OpenAPI document states', async () => {
   await send('/set/%ff', {}, Buffer.from([0, 200]))
   const { item } = await unpacked('/internal/get?key=%ff')
   assert.deepEqual(
@@ -185,7 +185,7 @@ test('items, management and refusals come in MessagePack too, and the OpenAPI do
     assert.deepEqual(Object.keys(responses[200].content), ['application/json', 'application/msgpack'])
 })
 
-test('the weights of accept choose the format', async () => {
+test('Accept q-values select the format', async () => {
   for (const [accept, type] of Object.entries({
     '*/*': 'application/json',
     'application/x-msgpack, */*': 'application/x-msgpack',
@@ -196,7 +196,7 @@ test('the weights of accept choose the format', async () => {
     assert.equal((await send('/ping', { accept })).headers['content-type'], type, accept)
 })
 
-test('another library reads each value that the writer of MessagePack writes', () => {
+test('a third-party library decodes every value from the MessagePack writer', () => {
   const check = (value: unknown): void =>
     assert.equal(
       JSON.stringify(unpackr.unpack(new MessagePackWriter().value(value).bytes)),

@@ -1,6 +1,6 @@
 /*
- * HTTP stage: a single node with a real HTTP port on loopback, and a client that can send anything to it: well-formed
- * requests with fetch, and raw bytes.
+ * Test harness for a single node with a real HTTP listener on loopback. It can send well-formed requests with fetch, or
+ * arbitrary raw bytes.
  */
 import { once } from 'node:events'
 import net from 'node:net'

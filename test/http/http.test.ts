@@ -1,4 +1,6 @@
-/* A node over HTTP: keys as JSON, and requests without permission, above the limits or without an end. */
+/*
+ * Tests a node's HTTP API: keys as JSON, and unauthorized, oversized or incomplete requests.
+ */
 import assert from 'node:assert/strict'
 import http from 'node:http'
 import test from 'node:test'
@@ -45,7 +47,7 @@ test('a key can be set, read with version and expiry, and removed over HTTP', ()
     })
   }))
 
-test('requests get the same results within the process and over HTTP', () =>
+test('in-process and HTTP requests get the same results', () =>
   withStage({}, {}, async (stage) => {
     const far = new HttpItems({ host: '127.0.0.1', port: stage.http.port })
     const near = stage.http.context.items.portFor('here')
@@ -67,7 +69,7 @@ test('requests get the same results within the process and over HTTP', () =>
     far.close()
   }))
 
-test('errors of Redis have a code in the response', () =>
+test('Redis errors carry a code in the response', () =>
   withStage({ maxmemory: '1', databases: '4' }, {}, async (stage) => {
     const full = await stage.request('POST', '/internal/set', { key: 'k', value: 'v' })
     assert.deepEqual([full.status, full.json.code], [507, 'OUT_OF_MEMORY'])
@@ -102,14 +104,14 @@ test('requests for keys need the token, health checks do not', () =>
     },
   ))
 
-test('the password of clients is a token too', () =>
+test('the client password also works as a token', () =>
   withStage({ requirepass: 'other' }, {}, async (stage) => {
     assert.equal((await stage.request('GET', '/internal/get?key=k')).status, 401)
     const headers = { authorization: 'Bearer other' }
     assert.equal((await stage.request('GET', '/internal/get?key=k', undefined, headers)).status, 200)
   }))
 
-test('requests of web pages, and with a foreign host name that points to this machine, are refused', () =>
+test('rejects cross-site and DNS rebinding requests', () =>
   withStage({}, {}, async (stage) => {
     const page = await stage.request('GET', '/internal/get?key=k', undefined, { origin: 'http://127.0.0.1' })
     assert.equal(page.status, 403)
@@ -148,7 +150,7 @@ test('a body that is too large is refused before or while it is sent, and the co
     assert.equal((await stage.request('POST', '/internal/set', { key: 'k', value: 'v' })).status, 200)
   }))
 
-test('the bodies of all requests together are limited', () =>
+test('the total size of all request bodies is limited', () =>
   withStage({}, { bodyBytesMax: 1000, bodiesBytesMax: 1500, smallBodyBytes: 0 }, async (stage) => {
     const body = JSON.stringify({ key: 'k', value: 'v'.repeat(900) })
     const headers = { 'content-type': 'application/json', 'content-length': body.length }
@@ -165,14 +167,14 @@ test('the bodies of all requests together are limited', () =>
     assert.equal((await stage.request('POST', '/internal/set', body)).status, 200)
   }))
 
-test('a connection with an endless head or body is closed', () =>
+test('closes a connection whose headers or body never complete', () =>
   withStage({}, { headMs: 300, bodyMs: 600 }, async (stage) => {
     assert.match(await stage.raw('GET /healthz HTTP/1.1\r\nx: '), /^HTTP\/1\.1 408 /)
     const head = `POST /internal/set HTTP/1.1\r\n${HOST}\r\ncontent-type: application/json\r\n`
     assert.match(await stage.raw(`${head}content-length: 50\r\n\r\n{`), /^HTTP\/1\.1 408 /)
   }))
 
-test('invalid HTTP and a head above the limit are refused', () =>
+test('rejects invalid HTTP and oversized headers', () =>
   withStage({}, {}, async (stage) => {
     assert.match(await stage.raw('*1\r\n$4\r\nPING\r\n'), /^HTTP\/1\.1 400 /)
     const long = await stage.raw(`GET /healthz HTTP/1.1\r\n${HOST}\r\nx: ${'y'.repeat(20_000)}\r\n\r\n`)
@@ -181,7 +183,7 @@ test('invalid HTTP and a head above the limit are refused', () =>
     assert.match(await stage.raw(smuggled), /^HTTP\/1\.1 400 /)
   }))
 
-test('a new connection replaces one without a request', () =>
+test('a new connection evicts one that has sent no request', () =>
   withStage({}, { connections: { countMax: 1, perHostMax: 1, knownCountMax: 0 } }, async (stage) => {
     const one = `GET /healthz HTTP/1.1\r\n${HOST}\r\nconnection: close\r\n\r\n`
     const agent = new http.Agent({ keepAlive: true, maxSockets: 1 })
@@ -194,7 +196,7 @@ test('a new connection replaces one without a request', () =>
     agent.destroy()
   }))
 
-test('silent connections are closed and never keep a health check out', () =>
+test('idle connections are closed and never block a health check', () =>
   withStage(
     {},
     { firstByteMs: 300, connections: { countMax: 256, perHostMax: 192, knownCountMax: 32 } },
@@ -205,7 +207,7 @@ test('silent connections are closed and never keep a health check out', () =>
     },
   ))
 
-test('a leaving node reports that it is not ready, and keeps answering', () =>
+test('a leaving node reports not ready, but keeps serving', () =>
   withStage({}, {}, async (stage: HttpStage) => {
     assert.deepEqual((await stage.request('GET', '/readyz')).json, { status: 'ready' })
     stage.http.drain()
@@ -215,7 +217,7 @@ test('a leaving node reports that it is not ready, and keeps answering', () =>
     assert.equal((await stage.request('GET', '/internal/get?key=k')).status, 200)
   }))
 
-test('a request to an unreachable node fails as not done, and one to a silent node with an unknown outcome', async () => {
+test('a request fails as not applied if the node is unreachable, and with an unknown outcome if it does not respond', async () => {
   await withStage({}, {}, async (stage) => {
     const { port } = stage.http
     await stage.close()
@@ -232,7 +234,7 @@ test('a request to an unreachable node fails as not done, and one to a silent no
   silent.close()
 })
 
-test('requests within the process leave no memory behind', () =>
+test('in-process requests leak no memory', () =>
   withStage({}, {}, async (stage) => {
     for (let i = 0; i < 20; i++) await stage.request('POST', '/internal/set', { key: `k${i}`, value: 'v' })
     await new Promise((resolve) => setImmediate(resolve))

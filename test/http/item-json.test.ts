@@ -1,6 +1,6 @@
 /*
- * Requests and results as JSON and query strings: they are decoded as they were encoded, and unknown fields are
- * refused.
+ * Checks that item requests and results round-trip through JSON and query strings, and that unknown fields are
+ * rejected.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -16,7 +16,7 @@ function errorOf(outcome: unknown): string {
   return (outcome as { error?: string }).error ?? `no error: ${JSON.stringify(outcome)}`
 }
 
-test('a set request is unchanged after JSON, with any bytes', () => {
+test('a set request with arbitrary bytes round-trips through JSON', () => {
   const requests: SetRequest[] = [
     { ...COMMON, value: BINARY, ttlMs: 50, expiresAtMs: 0, stamp: undefined },
     { ...COMMON, value: Buffer.from('grüße'), ttlMs: 0, expiresAtMs: 1.8e12, stamp: undefined },
@@ -32,7 +32,7 @@ test('a set request is unchanged after JSON, with any bytes', () => {
     assert.deepEqual(readSet(JSON.parse(JSON.stringify(setJson(request)))), request)
 })
 
-test('get and delete requests are unchanged after a query string', () => {
+test('get and delete requests round-trip through a query string', () => {
   const get: GetRequest = { ...COMMON, isOwnCopyEnough: true }
   const remove: RemoveRequest = { ...COMMON, level: undefined, stamp: { version: 7, term: 0 } }
   assert.deepEqual(readGet(readQuery(getQuery(get))!), get)
@@ -51,7 +51,7 @@ test('a key in a query string keeps its bytes, even if it looks like a number', 
     assert.equal((readGet(readQuery(query)!) as GetRequest).key.toString('latin1'), key)
 })
 
-test('a found item is unchanged after JSON', () => {
+test('a found item round-trips through JSON', () => {
   const item = { value: BINARY, version: 2 ** 48, term: 5, expiresAtMs: 1.8e12 }
   const json = outcomeJson({ kind: 'found', item }, { key: BINARY })
   assert.deepEqual(foundOf(JSON.parse(JSON.stringify(json))), { kind: 'found', item })

@@ -1,4 +1,6 @@
-/* HTTP/1.1 on the wire: framing, compared with the parser of Node.js, and the limits of connections and of unread output. */
+/*
+ * Tests HTTP/1.1 framing against the Node.js parser, and the limits on connections and unread output.
+ */
 import assert from 'node:assert/strict'
 import http from 'node:http'
 import { Duplex } from 'node:stream'
@@ -20,7 +22,7 @@ const STREAM =
   post(CHUNKED, '2;x=y\r\ncd\r\nA\r\n0123456789\r\n0\r\nT: 1\r\n\r\n') +
   get('/last')
 
-/** The bodies of the requests that a connection serves, and its output, if the stream arrives in pieces of this size. */
+/** Feeds `stream` to a connection in chunks of `size` bytes. Returns the bodies of the served requests and the output. */
 function parse(stream: string, size = stream.length): { bodies: string[]; output: string } {
   const result = { bodies: [] as string[], output: '' }
   const later: (() => void)[] = []
@@ -96,12 +98,12 @@ async function parseWithNode(stream: string): Promise<{ bodies: string[]; isStri
   return { bodies, isStricter }
 }
 
-test('requests are the same wherever their bytes are cut', () => {
+test('parses the same requests at every chunk boundary', () => {
   for (let size = 1; size <= STREAM.length; size++)
     assert.deepEqual(parse(STREAM, size).bodies, ['a\r\nb', 'cd0123456789', ''])
 })
 
-test('a request that a proxy could read in another way is refused, and nothing after it is served', () => {
+test('rejects a request that a proxy could parse differently, and serves nothing after it', () => {
   const headers = [
     ...[
       'Content-Length: 5\r\nContent-Length: 5',
@@ -142,7 +144,7 @@ test('a request that a proxy could read in another way is refused, and nothing a
   }
 })
 
-test('in a damaged stream, each request that is served has the body that Node.js reads', async () => {
+test('in a corrupted stream, every served request has the same body as with the Node.js parser', async () => {
   const edit = fc.tuple(
     fc.nat(STREAM.length),
     fc.nat(2),
@@ -168,7 +170,7 @@ test('in a damaged stream, each request that is served has the body that Node.js
   assert.ok(served > 1000)
 })
 
-test('pipelined requests are answered in order, also after the client has closed its side', () =>
+test('pipelined requests get responses in order, even after the client half-closes', () =>
   withStage({}, {}, async (stage) => {
     const client = await stage.connect(get('/incr/n').repeat(2000))
     client.socket.end()

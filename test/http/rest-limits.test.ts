@@ -1,4 +1,6 @@
-/* What one client of the HTTP port may cost the node and the other clients. */
+/*
+ * Tests the limits on the resources that one HTTP client can take from the node and other clients.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import fc from 'fast-check'
@@ -7,7 +9,7 @@ import { JSON_VALUES_MAX, jsonOf } from '../../src/http/route.ts'
 import { eventually } from '../support/eventually.ts'
 import { type HttpStage, withStage } from './http-stage.ts'
 
-test('a request without a token may have no body, so it takes no room from the bodies of clients', () =>
+test('a request without a token cannot have a body, so it uses none of the shared body budget', () =>
   withStage({ 'http-token': 'w'.repeat(16) }, { bodyMs: 1 }, async (stage) => {
     for (const path of ['/healthz', '/readyz', '/', '/openapi.json']) {
       const head = `GET ${path} HTTP/1.1\r\nhost: localhost\r\n`
@@ -20,7 +22,7 @@ test('a request without a token may have no body, so it takes no room from the b
     }
   }))
 
-test('a response is refused if its escapes make it too large', () =>
+test('a response is refused if escaping makes it too large', () =>
   withStage({}, {}, async (stage) => {
     await stage.request('POST', '/', ['setrange', 'zeros', Math.ceil(JSON_BYTES_MAX / '\\u0000'.length), 'x'])
     const response = await fetch(`${stage.url}/get/zeros`)
@@ -32,7 +34,7 @@ test('a response is refused if its escapes make it too large', () =>
     )
   }))
 
-test('a long value is the same text wherever its characters are cut into pieces', () => {
+test('a long value encodes correctly when characters span chunk boundaries', () => {
   const part = fc.constantFrom(...['22', '00', '80', 'c3', 'c3a4', 'e282', 'e282ac', 'f09f98', 'f09f9880'])
   for (const parts of fc.sample(fc.array(part, { minLength: 6 }), { numRuns: 200, seed: 1 })) {
     const value = Buffer.concat([Buffer.alloc(PIECE_BYTES - 5, 'x'), Buffer.from(parts.join(''), 'hex')])
@@ -59,7 +61,7 @@ test('JSON with too many values is not parsed, and brackets in a string do not c
   assert.ok(jsonOf(Buffer.from(JSON.stringify(value))) === value)
 })
 
-test('the replies of all unfinished requests are limited, and the request that holds the most fails', () =>
+test('reply memory is bounded across in-flight requests, and the largest consumer fails', () =>
   withStage({}, { repliesBytesMax: 5000 }, async (stage) => {
     const blocked = (count: number) =>
       eventually(`${count} blocked`, () => stage.node.state.clients.figures().blocked === count)
@@ -81,7 +83,7 @@ test('the replies of all unfinished requests are limited, and the request that h
     assert.match(String((await large).json.error), /^ERR too many large responses/)
     await stage.request('POST', '/rpush/list/a')
     assert.equal((await small).status, 200)
-    // Requests that have ended in any way hold nothing.
+    // Finished requests hold no memory, however they ended.
     const last = hold(4900)
     await blocked(1)
     await stage.request('POST', '/rpush/list/a')
@@ -99,7 +101,7 @@ async function blockedReads(stage: HttpStage, lengths: readonly number[]) {
   return clients
 }
 
-test('a small body is taken even if waiting requests have used all room', () =>
+test('a small body is accepted even if blocked requests have exhausted the budget', () =>
   withStage({}, { bodiesBytesMax: 200_000 }, async (stage) => {
     const readers = await blockedReads(stage, [100_000, 100_000])
     assert.equal((await stage.request('POST', '/', ['set', 'a', 'b'])).status, 200)
@@ -107,7 +109,7 @@ test('a small body is taken even if waiting requests have used all room', () =>
     for (const { socket } of readers) socket.destroy()
   }))
 
-test('a large body gets the room of the largest waiting request', () =>
+test('a large body evicts the largest blocked request', () =>
   withStage({}, { bodiesBytesMax: 200_000, servingMs: -1 }, async (stage) => {
     const [other, largest] = await blockedReads(stage, [90_000, 110_000])
     assert.equal((await stage.request('POST', '/', ['set', 'a', 'b'.repeat(100_000)])).status, 200)

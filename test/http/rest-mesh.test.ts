@@ -12,7 +12,7 @@ import { withMesh } from '../support/mesh-processes.ts'
 const clientAt = (url: string): Redis => new Redis({ url, token: 'local', retry: false })
 const KEYS = Array.from({ length: 30 }, (_, i) => `key:${i}`)
 
-test('a primary without a quorum answers no REST read, so an SDK that sends its token late gets no old value', () =>
+test('a primary without a quorum serves no REST reads, so an SDK with a lagging sync token gets no stale value', () =>
   withMesh(3, ['--consistency-policy', 'key:1* READ one'], async (mesh) => {
     const owners = await mesh.primaryAndReplicas()
     const [first, second] = owners.map(({ port }) => clientAt(`http://127.0.0.1:${port + 2000}`))
@@ -25,7 +25,7 @@ test('a primary without a quorum answers no REST read, so an SDK that sends its 
     await Promise.all(KEYS.map((key) => assert.rejects(first!.get(key), /TRYAGAIN|CLUSTERDOWN|TIMEOUT/)))
   }))
 
-test('a thousand REST clients increment one key at all nodes, also with redirect moved', async () => {
+test('1000 REST clients increment one key through all nodes, even with redirect moved', async () => {
   await using mesh = await startMesh({ redirect: 'moved' })
   const clients = Array.from({ length: 1000 }, (_, i) => clientAt(mesh.nodes[i % 3]!.httpUrl))
   const counts = await Promise.all(
@@ -39,7 +39,7 @@ test('a thousand REST clients increment one key at all nodes, also with redirect
   )
 })
 
-test('a node that stops in good order stays in the mesh until it has answered its REST requests', async () => {
+test('during graceful shutdown, a node stays in the mesh until its REST requests complete', async () => {
   await using mesh = await startMesh()
   const leaving = mesh.nodes[0]!
   const headers = { expect: '100-continue' }

@@ -60,7 +60,7 @@ test('a command can be a path, a path with a body and a query, or a JSON array',
     assert.match(await rest(stage, '/get/%zz'), /^400 .*percent-encoding/)
   }))
 
-test('the path /post is an unknown command, and no attack', () =>
+test('the path /post is treated as an unknown command, not as an attack', () =>
   withStage({}, {}, async (stage) => {
     assert.match(await rest(stage, '/post/1'), /^400 .*ERR unknown command 'post'/)
     assert.deepEqual(stage.errors, [])
@@ -161,7 +161,7 @@ test('a transaction gives all its results, or is discarded as a whole', () =>
     )
   }))
 
-test('with base64 only a status OK at the top of a result stays plain', () =>
+test('with base64, only a top-level OK status is left unencoded', () =>
   withStage({}, {}, async (stage) => {
     const base64 = { 'upstash-encoding': 'base64' }
     assert.equal(await rest(stage, '/set/k', Buffer.from([255, 0]), base64), '200 {"result":"OK"}')
@@ -175,7 +175,7 @@ test('with base64 only a status OK at the top of a result stays plain', () =>
     }
   }))
 
-test('the format resp2 gives the raw replies', () =>
+test('the resp2 format returns raw replies', () =>
   withStage({}, {}, async (stage) => {
     const resp2 = { 'upstash-response-format': 'resp2' }
     assert.equal(
@@ -200,7 +200,7 @@ test('the format resp2 gives the raw replies', () =>
       assert.match(await rest(stage, '/ping', undefined, { ...resp2, ...wrong }), /^400 {"error"/)
   }))
 
-test('replies are complete at their last byte, wherever they are cut', () => {
+test('detects the end of a reply at every chunk boundary', () => {
   const replies = Buffer.from(
     '+OK\r\n*3\r\n$4\r\n\r\n*9\r\n*0\r\n*-1\r\n-ERR x\r\n$-1\r\n:-12\r\n$10\r\n0123456789\r\n',
   )
@@ -273,7 +273,7 @@ test('the read-only token allows no command that writes, and a script runs no co
     }
   }))
 
-test('without tokens, a browser writes only from the page of the node, and the client of a local proxy never', () =>
+test("without tokens, a browser can write only from the node's own page, and clients of a local proxy cannot write", () =>
   withStage({}, {}, async (stage) => {
     const set = (headers: Record<string, string>) => rest(stage, '/', ['SET', 'k', 'v'], headers)
     const strangers = [
@@ -349,7 +349,7 @@ test('an event stream ends if its client does not read, or if a message is too l
     assert.match(await other.closed, /event: error\ndata: .*too large/)
   }))
 
-test('a blocking command waits, and takes no element after its client has left', () =>
+test('a blocking command waits, and pops nothing after its client disconnects', () =>
   withStage({}, {}, async (stage) => {
     const blocked = (count: number) =>
       eventually(`${count} blocked`, () => stage.node.state.clients.figures().blocked === count)

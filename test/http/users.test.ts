@@ -1,5 +1,6 @@
 /*
- * Who may do what over HTTP: ACL users, signed requests, requests without a token, and an authenticator of the program.
+ * Tests HTTP authentication and authorization: ACL users, signed requests, anonymous requests, and custom
+ * authenticators.
  */
 import assert from 'node:assert/strict'
 import { createHash, createHmac, randomUUID } from 'node:crypto'
@@ -17,7 +18,7 @@ const APP = bearer('app:p')
 const setUser = (stage: HttpStage, rules: string) =>
   stage.node.state.users.set('app', rules.split(' '), Date.now())
 
-test('a user without the right is refused every command over REST', () =>
+test('a user without permission is denied every command over REST', () =>
   withStage({ user: 'app on >p ~* &*' }, {}, async (stage) => {
     for (const row of stage.node.table.byNumber) {
       const words = row.fullName.split('|')
@@ -33,7 +34,7 @@ test('a user without the right is refused every command over REST', () =>
     }
   }))
 
-test('a token names a user, whose keys and commands also hold for transactions, scripts, streams and routes', () =>
+test('a token maps to a user whose ACL also applies to transactions, scripts, streams and routes', () =>
   withStage(
     { requirepass: 'top', user: 'app on >p +@string +eval +subscribe +acl|whoami ~a* &c' },
     {},
@@ -64,7 +65,7 @@ test('a token names a user, whose keys and commands also hold for transactions, 
     },
   ))
 
-test('failed logins are logged at a bounded rate, and without what was sent', () =>
+test('failed logins are logged at a bounded rate, without the credentials', () =>
   withStage({ 'http-token': TOKEN }, {}, async (stage) => {
     for (let i = 0; i < 30; i++)
       assert.equal((await stage.request('GET', '/ping', undefined, bearer('hunter2:x'))).status, 401)
@@ -85,7 +86,7 @@ test('without an Authorization header a GET may only read', () =>
     assert.equal((await stage.request('GET', '/set/k/v', undefined, bearer('local'))).status, 200)
   }))
 
-test('a browser that sends neither Sec-Fetch-Site nor an Authorization header gets only the files of the page', () =>
+test('a browser that sends neither Sec-Fetch-Site nor Authorization gets only the static web UI files', () =>
   withStage({}, {}, async (stage) => {
     const statusOf = async (path: string, more = ''): Promise<string> =>
       (
@@ -98,7 +99,7 @@ test('a browser that sends neither Sec-Fetch-Site nor an Authorization header ge
     assert.equal(await statusOf('/get/k', 'Authorization: Bearer\r\n'), '200')
   }))
 
-/** As docs/use/http.md shows it. */
+/** Signs a request as described in docs/use/http.md. */
 function signed(
   token: string,
   path: string,
@@ -113,7 +114,7 @@ function signed(
   return { authorization: `HMAC-SHA256 time=${time}, nonce=${nonce}, body=${hash}, signature=${signature}` }
 }
 
-test('a signed request runs once, with the access of its token, and not if it is changed, old or forged', () =>
+test("a signed request runs once with its token's permissions, and is refused if tampered with, expired or forged", () =>
   withStage({ 'http-token': TOKEN }, {}, async (stage) => {
     const say = async (path: string, body: string, headers: Record<string, string>): Promise<string> =>
       JSON.stringify((await stage.request('POST', path, body, headers)).json)
@@ -134,7 +135,7 @@ test('a signed request runs once, with the access of its token, and not if it is
     assert.equal(await say('/', body, signed(TOKEN, '/', body)), '{"result":2}')
   }))
 
-test('an authenticator that throws, names no user or never answers refuses the login, and its questions are limited', () =>
+test('login fails if the authenticator throws, returns no user or hangs, and calls to it are limited', () =>
   withStage({ user: 'app on +ping' }, {}, async (stage) => {
     const { state } = stage.node
     const timers = new TimerGroup()
@@ -157,7 +158,7 @@ test('an authenticator that throws, names no user or never answers refuses the l
     timers.close()
   }))
 
-test('a user that changes between the head and the body of a request counts as it is then', () =>
+test('a user change between the request headers and body applies to that request', () =>
   withStage({ requirepass: 'top' }, {}, async (stage) => {
     for (const [path, change, expected] of [
       ['/subscribe/c', 'off', /WRONGPASS/],
@@ -208,7 +209,7 @@ test('the headers that change what a request does are signed', () =>
     assert.equal(await errorOf(lines, { 'Read-Consistency': 'one', Database: '3' }), 'undefined')
   }))
 
-/** Sends only the head of a POST, and returns the first response: `100` means that the node waits for the body. */
+/** Sends only the headers of a POST and returns the first response. `100` means the node is waiting for the body. */
 async function responseToHead(stage: HttpStage, authorization: string): Promise<string> {
   const client = await stage.connect(
     `POST / HTTP/1.1\r\nHost: x\r\nAuthorization: ${authorization}\r\n`,
@@ -259,7 +260,7 @@ async function openStreams(stage: HttpStage, token: string, paths = STREAM_PATHS
   return streams
 }
 
-test('every event stream ends with its user, its password or its token, and gets no later event', async () => {
+test('an event stream closes without further events when its user, password or token is revoked', async () => {
   const setToken = (stage: HttpStage) => stage.node.state.config.setMany(['http-admin-token', `new-${TOKEN}`])
   const withToken = { 'http-admin-token': TOKEN }
   const cases: [Record<string, string>, token: string, revoke: (stage: HttpStage) => unknown][] = [
@@ -282,7 +283,7 @@ test('every event stream ends with its user, its password or its token, and gets
   }
 })
 
-test('an event stream outlives a change of its user that leaves it allowed', () =>
+test('an event stream survives a user change that still permits it', () =>
   withStage({ requirepass: 'top' }, {}, async (stage) => {
     setUser(stage, 'on >p +@all ~* &*')
     const [stream] = await openStreams(stage, 'app:p', ['/subscribe/c'])
@@ -291,7 +292,7 @@ test('an event stream outlives a change of its user that leaves it allowed', () 
     await stream!.until(/still here/)
   }))
 
-test('a blocked request and a request whose body is held back end with their token', () =>
+test('revoking a token aborts its blocked requests and those still awaiting a body', () =>
   withStage({ 'http-token': TOKEN }, { servingMs: 0 }, async (stage) => {
     const head = `HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer ${TOKEN}\r\n`
     const blocked = await stage.connect(`GET /blpop/jobs/0 ${head}\r\n`)
@@ -304,7 +305,7 @@ test('a blocked request and a request whose body is held back end with their tok
     await blocked.until(/ 400 /)
   }))
 
-test('the example user of the documentation can neither list foreign keys nor change functions or scripts', () => {
+test("the documentation's example user can neither list other users' keys nor change functions or scripts", () => {
   const page = readFileSync(new URL('../../docs/run/users.md', import.meta.url), 'utf8')
   const rules = /acl setuser shop (.*)/.exec(page)![1]!.replaceAll("'", '')
   return withStage({ user: `shop ${rules}` }, {}, async (stage) => {

@@ -1,10 +1,10 @@
 /**
- * Availability [Adapter]: measures how long keys cannot be written after their primary stops, and which share of QUORUM operations
- * fails while one of three nodes is down or the network loses 10 % of the packets.
+ * Availability KPIs: how long keys are unwritable after their primary stops, and what fraction of QUORUM operations
+ * fail while one of three nodes is down or the network drops 10% of packets.
  *
- * A gap is the longest wait of any key; the worst of several runs counts. A share counts every request from the start of the
- * fault. For packet loss each node runs in its own network namespace, and the kernel drops the packets (needs root, iproute2 and
- * iptables).
+ * A gap is the longest outage of any key, and the worst of several runs is reported. The failure rate covers every
+ * request from the start of the fault. For packet loss, each node runs in its own network namespace and the kernel
+ * drops packets (requires root, iproute2 and iptables).
  */
 import { Namespaces } from '../namespaces/namespaces.ts'
 import { gapAfter } from '../process/availability-gap.ts'
@@ -51,7 +51,7 @@ async function gaps(
   }
 }
 
-/** The share of operations that fail from the start of the fault, over all reachable nodes. */
+/** Measures the fraction of operations that fail once the fault starts, across all reachable nodes. */
 async function failing(
   { isQuick, seed }: Task,
   mesh: MeshProcesses,

@@ -1,8 +1,9 @@
 /**
- * Bystanders [Machine]: light clients that run beside a heavy load: one small SET or GET every 5 ms at each port.
+ * Lightweight clients that measure latency alongside a heavy load, sending one small SET or GET to each port every 5
+ * ms.
  *
- * Errors are counted by their text. A closed connection or a timeout counts as an error, and the client reconnects. Stalls of
- * this process are subtracted from the latencies.
+ * Errors are counted by message. A closed connection or a timeout counts as an error, and the client reconnects. This
+ * process's own stalls are subtracted from the latencies.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { countError, type Errors } from '../bench/errors.ts'

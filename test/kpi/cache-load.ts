@@ -1,6 +1,6 @@
 /**
- * Cache load [Adapter]: clients that read and write the keys of a large cache all the time, and the figures of its nodes. No key
- * is ever deleted, so every nil reply is wrong unless the mesh evicts.
+ * Clients that continuously read and write a large cache, and helpers that read node stats. Keys are never deleted, so
+ * any nil reply is wrong unless the mesh is evicting.
  */
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { figuresOf, type MeshMember, type MeshProcesses } from '../support/mesh-processes.ts'
@@ -16,7 +16,7 @@ export function keyCountOf(isQuick: boolean): number {
 /** One connection with one request in flight. If the node closes it, that counts as an error, and the client connects again. */
 export class CacheClient {
   readonly errors: string[] = []
-  /** From each success to the next one, so that quick errors do not hide an outage. */
+  /** Time between consecutive successes, so that fast errors cannot mask an outage. */
   latenciesMs: number[] = []
   wrongNils = 0
   readonly #entry: MeshMember

@@ -1,9 +1,9 @@
 /**
- * Collapse scenes [Table]: ordinary workloads that once made a healthy mesh fail. Each scene runs on our three nodes and on
+ * Regression scenarios: ordinary workloads that once made a healthy mesh fail. Each runs on a three-node mesh and on
  * redis-server with two replicas.
  *
- * A scene sends the requests of an application and reports every error. Meanwhile bystanders.ts measures the latency of other
- * clients.
+ * A scenario sends an application's requests and reports every error, while bystanders.ts measures the latency seen by
+ * other clients.
  */
 import net from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -14,7 +14,7 @@ import { RespSocket } from '../support/resp-socket.ts'
 export interface Stage {
   /** Three client ports. For redis-server, all three are the port of the primary. */
   readonly ports: readonly [number, number, number]
-  /** The share of the work to do: 1, or less to check that the measurement works. */
+  /** Workload scale: 1 for a full run, less for a smoke test. */
   readonly share: number
   fail(text: string): void
   /** Records a duration in milliseconds, which is printed for both sides. */
@@ -75,7 +75,7 @@ async function timed(stage: Stage, what: string, port: number, ...words: string[
   socket.destroy()
 }
 
-/** Sends all requests at once and reads `bytes` bytes. With `leaveMs`, the client disconnects after that time. */
+/** Sends all requests in one write and reads `bytes` bytes. If `disconnectAfterMs` is set, disconnects after that time. */
 function read({ fail }: Stage, port: number, requests: Buffer, bytes: number, leaveMs = 0): Promise<void> {
   return new Promise((resolve) => {
     const socket = net.connect({ port, host: '127.0.0.1' })
@@ -123,7 +123,7 @@ async function collect(stage: Stage, command: string, key: string, count: number
   })
 }
 
-/** The memory of a cache is usually full, so both eviction scenes run once before the measurement. */
+/** A cache normally runs with full memory, so both eviction scenarios also run once before the measurement. */
 async function evictOneSlot(stage: Stage): Promise<void> {
   const [port] = stage.ports
   const value = 'x'.repeat(600)
@@ -141,12 +141,12 @@ async function evictMixedSizes(stage: Stage): Promise<void> {
 
 const SMALL_MEMORY = ['--maxmemory', '60mb', '--maxmemory-policy', 'allkeys-lru']
 
-/** A command that takes seconds. */
+/** Builds a scenario for a command that takes seconds. */
 function long(name: string, prepared: string, ...words: string[]): Scene {
   return {
     name,
     prepare: (stage) => collect(stage, prepared, '{z}a', MILLION * stage.share),
-    // Two nodes are asked, so at least one coordinator is not the primary of the keys.
+    // Use two nodes, so at least one coordinator is not the keys' primary.
     play: async (stage) => {
       for (const port of stage.ports.slice(0, 2)) await timed(stage, name, port, ...words)
     },

@@ -1,9 +1,8 @@
 /**
- * Collapses [Adapter]: checks whether heavy but ordinary use of a healthy mesh causes errors or delays that redis-server does not
- * have.
+ * Checks whether heavy but ordinary use of a healthy mesh causes errors or delays that redis-server does not have.
  *
- * Each scene runs on a fresh mesh and on a fresh redis-server with two replicas, beside light clients (bystanders.ts). Errors and
- * the longest latencies are compared. `SCENES=rename,unlink` runs only these scenes.
+ * Each scenario runs on a new mesh and on a new redis-server with two replicas, alongside lightweight clients
+ * (bystanders.ts). Errors and maximum latencies are compared. `SCENES=rename,unlink` runs only the named scenarios.
  */
 import { countError, type Errors, textOf } from '../bench/errors.ts'
 import { type Side, startRedis, startSpreadMesh } from '../bench/sides.ts'
@@ -13,9 +12,9 @@ import { MEMORY_SCENES } from './memory-scenes.ts'
 import { RACES, race } from './races.ts'
 import type { Finding, Row, Task } from './row.ts'
 
-/** Bystanders may wait at most this many times as long as with redis-server. */
+/** Maximum bystander latency, as a multiple of that with redis-server. */
 const WAIT_RATIO_MAX = 2
-/** Shorter waits are rounded up to this value before the comparison. */
+/** Lower latencies are rounded up to this value before comparing. */
 const WAIT_MS = 50
 const SHARE_QUICK = 0.1
 

@@ -1,10 +1,11 @@
 /**
- * Hints [Adapter]: a primary is absent while the other owners take writes at a steady rate. Measures how long the owner needs after
- * its return to get all missed writes.
+ * Hinted handoff KPI: a primary is unavailable while the other owners accept writes at a steady rate. Measures how long
+ * it takes to catch up after it returns.
  *
- * Every write has its own key, so no hints are merged. The owner is frozen, not killed, so it keeps its data. The mesh would
- * remove it after seconds and drop its hints, so `evict-timeout` is raised. The time runs until no node keeps hints, all slots
- * are recovered, and every thousandth key has been looked up in the local copy of the returned node.
+ * Every write uses a new key, so no hints are merged. The node is frozen rather than killed, so it keeps its data.
+ * `evict-timeout` is raised, since the mesh would otherwise remove the node within seconds and drop its hints. The
+ * clock stops when no hints remain, all slots are recovered, and every thousandth key has been checked in the node's
+ * local copy.
  */
 import { type MeshMember, MeshProcesses, PLACEMENT_FLAGS, PLACEMENTS } from '../support/mesh-processes.ts'
 import { type Reply, show } from '../support/reply.ts'
@@ -17,7 +18,7 @@ const VALUE = 'x'.repeat(100)
 const DRAIN_MS_MAX = 30_000
 const GIVE_UP_MS = 180_000
 const LOOK_MS = 100
-/** The first writes wait in the socket of the frozen node, and may need no hint. */
+/** The first writes are buffered in the frozen node's socket and may not need hints. */
 const HINTED_SHARE_MIN = 0.9
 const CHECKED_EVERY = 1000
 
@@ -34,7 +35,7 @@ async function write(member: MeshMember, forMs: number): Promise<number> {
     const wanted = Math.floor((elapsedMs / 1000) * RATE) - written
     let left = Array.from({ length: wanted }, (_, i) => written + i)
     while (left.length > 0) {
-      // A mesh that is together closes the connection of a write whose outcome is unknown.
+      // In single-primary mode, the connection is closed when a write's outcome is unknown.
       if (client.isClosed) client = await member.connect()
       for (const key of left) client.command('SET', `missed:${key}`, VALUE)
       const replies = await client.take(left.length)

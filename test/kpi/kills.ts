@@ -1,7 +1,7 @@
 /**
- * Kills [Adapter]: kills and restarts one primary after the other under load (SIGKILL), and checks that no acknowledged write is lost.
+ * Repeatedly kills (SIGKILL) and restarts primaries under load, and checks that no acknowledged write is lost.
  *
- * The next kill waits until the mesh has recovered, because three copies guarantee only to survive the loss of one copy.
+ * Each kill waits for the mesh to recover first, because three copies tolerate the loss of only one.
  */
 import { Ledger } from '../soak/ledger.ts'
 import { pause, Workload } from '../soak/workload.ts'
@@ -25,7 +25,7 @@ async function measure({ isQuick, placement, say, seed }: Task): Promise<Finding
     let longestMs = 0
     for (let kill = 0; kill < kills; kill++) {
       const startMs = performance.now()
-      // In a spread mesh every node is a primary.
+      // In sharded mode, every node is a primary.
       const victim = placement === 'spread' ? mesh.at(kill % 3) : (await mesh.primaryAndReplicas())[0]
       await victim.kill()
       await mesh.restart(victim)

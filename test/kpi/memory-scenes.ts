@@ -1,9 +1,10 @@
 /**
- * Memory scenes [Table]: check that the memory of deleted data returns to the system. A scene fills a server and deletes keys
- * several times, and reads the RSS after each cycle.
+ * Scenarios that check that memory is returned to the OS after data is deleted. Each runs several fill-and-delete
+ * cycles and reads the RSS after each cycle.
  *
- * Values of different sizes are interleaved, so that the remaining values lie between freed values. The RSS may be twice the data
- * plus a fixed allowance. In a mesh, tombstones are data too: they stay for hours, and `allocator_allocated` counts them.
+ * Values of different sizes are interleaved, so surviving values are scattered among freed ones. RSS may be up to twice
+ * the data size plus a fixed allowance. In a mesh, tombstones count as data: they last for hours, and
+ * `allocator_allocated` includes them.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { Prng } from '../support/prng.ts'

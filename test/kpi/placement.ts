@@ -1,6 +1,6 @@
 /**
- * Placement [Adapter]: what the clients of a large cache notice on a mesh with default settings: when it grows and shrinks, when
- * its only primary changes, and when it is full. A wait is the time between two successes of one client.
+ * Measures the impact on clients of a large cache when a default mesh grows and shrinks, changes its single primary, or
+ * runs out of memory. A "wait" is the time between two consecutive successes of one client.
  */
 import { LEASE_MS } from '../../src/replication/ownership/failover-timing.ts'
 import { loadKeys } from '../bench/load.ts'
@@ -31,7 +31,7 @@ class Cache {
     this.#seed = task.seed
   }
 
-  /** The longest wait of clients at these nodes, in ms. */
+  /** Returns the longest wait, in ms, of clients connected to these nodes while `change` runs. */
   async waitDuring(entries: readonly MeshMember[], change: () => Promise<unknown>): Promise<number> {
     const clients = entries
       .flatMap((entry) => Array.from({ length: CLIENTS_EACH }, () => entry))
@@ -49,7 +49,7 @@ class Cache {
     return clients.flatMap(({ latenciesMs }) => latenciesMs).reduce((most, one) => Math.max(most, one))
   }
 
-  /** All running nodes are members, and have their keys. */
+  /** Waits until all running nodes are members and have received their keys. */
   async settled(): Promise<void> {
     const { mesh } = this
     const isDone = async (): Promise<boolean> => {
@@ -150,7 +150,7 @@ async function failovers(cache: Cache): Promise<Finding> {
   }
 }
 
-/** The successor is frozen while a tenth of the keys is written again. */
+/** Freezes the successor while a tenth of the keys are overwritten, then kills the primary. */
 async function waitForLagging(cache: Cache): Promise<number> {
   const [primary, successor, third] = (await cache.mesh.byRank()) as [MeshMember, MeshMember, MeshMember]
   const pulled = async (): Promise<number> =>
@@ -177,7 +177,7 @@ async function secondNode(cache: Cache): Promise<Finding> {
   }
 }
 
-/** The primary evicts while clients of all nodes write keys that are gone, and another one writes new keys. */
+/** The primary evicts while clients on all nodes rewrite evicted keys and another client adds new keys. */
 async function full(cache: Cache): Promise<Finding> {
   const { mesh, task } = cache
   const recovered = async (): Promise<number> =>
@@ -195,7 +195,10 @@ async function full(cache: Cache): Promise<Finding> {
   }
 }
 
-/** Clients read at both replicas, and one writes at the primary. Each replica is frozen in turn, for less than makes it dead. */
+/**
+ * Clients read from both replicas while one writes to the primary. The replicas are frozen in turn, too briefly to be
+ * declared dead.
+ */
 async function frozenHolder(task: Task): Promise<Finding> {
   const mesh = await MeshProcesses.start(3)
   const [primary, ...replicas] = (await mesh.byRank()) as [MeshMember, ...MeshMember[]]

@@ -1,9 +1,9 @@
 /**
- * Races [Adapter]: ordinary workloads that were once many times slower than on redis-server: a new connection for each request, and
- * a few clients without pipelining.
+ * Speed comparisons for ordinary workloads that were once many times slower than on redis-server: one connection per
+ * request, and a few clients without pipelining.
  *
- * Both sides are running and take the load in turn, so machine noise affects both alike. For redis-server, a WAIT 1 is pipelined
- * after each SET, to match our quorum writes.
+ * Both systems stay up and take the load alternately, so machine noise affects them equally. For redis-server, a WAIT 1
+ * is pipelined after each SET to match our quorum writes.
  */
 import { runLanes } from '../bench/closed-loop.ts'
 import { contest } from '../bench/contest.ts'
@@ -29,7 +29,7 @@ const ROUNDS = 10
 /** The results of these rounds are dropped. */
 const WARM_UP_ROUNDS = 6
 
-/** Each client opens a connection, asks once and closes it. */
+/** Each client connects, sends one request and disconnects. */
 function comeAndGo(command: string): Race['run'] {
   return async ({ ports }, requests) =>
     requests / (await redisBenchmark(ports[0]!, requests, { k: 0, c: 20, r: 100_000 }, ['-t', command]))
@@ -46,7 +46,7 @@ const writing = { requests: REQUESTS, run: setOneByOne }
 export const RACES: readonly Race[] = [
   { name: 'new-connections', slowerMax: 2, requests: CONNECTIONS, run: comeAndGo('ping_mbulk') },
   { name: 'new-connections-for-keys', requests: CONNECTIONS, run: comeAndGo('get') },
-  // As with redis-server, whose clients are all connected to the primary.
+  // Matches redis-server, whose clients all connect to the primary.
   { name: 'single-requests', firstFlags: ['--replica-priority', '1'], slowerMax: 1 / 0.9, ...writing },
   { name: 'single-requests-by-way-of-any-node', ...writing },
 ]

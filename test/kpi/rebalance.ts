@@ -1,9 +1,9 @@
 /**
- * Rebalance [Adapter]: a fourth node joins three nodes that hold many keys. One join under client load gives all figures except the
- * transfer speed of an idle mesh, which comes from a second join without clients.
+ * Rebalancing KPIs: a fourth node joins three nodes that hold many keys. One join under client load yields all results
+ * except the idle transfer speed, which comes from a second join without clients.
  *
- * Clients read and write all the time. No key is ever deleted, so every nil reply is wrong. The transfer speed comes from MESH
- * REBALANCE STATUS of the new node.
+ * Clients read and write continuously. Keys are never deleted, so any nil reply is wrong. The transfer speed is taken
+ * from the new node's MESH REBALANCE STATUS.
  */
 
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
@@ -40,7 +40,7 @@ interface Join {
   readonly movedRatio: number
 }
 
-/** Measures the clients until `goingOn` resolves. */
+/** Measures the clients until `done` resolves. */
 async function answersDuring(clients: readonly CacheClient[], goingOn: Promise<unknown>): Promise<Answers> {
   for (const client of clients) client.latenciesMs = []
   const startMs = performance.now()
@@ -78,7 +78,8 @@ async function measureJoin({ isQuick, say, seed }: Task, clientCount: number): P
       clients.push(new CacheClient(mesh.at(i % 3), new Prng(seed + i), keys))
     for (const client of clients) client.start()
     await pause(WARM_UP_MS)
-    // Also without clients: for some seconds the nodes still give way to the one that has loaded the keys.
+    // Wait even without clients: for a few seconds, the nodes still throttle in favor of the client that loaded the
+    // keys.
     const before = await answersDuring(clients, pause(CALM_MS))
     const gainedBefore = await figureOfAll(mesh, 'mesh_rebalance_places_gained')
     const joining = joined(mesh)
@@ -102,7 +103,7 @@ async function measureJoin({ isQuick, say, seed }: Task, clientCount: number): P
   }
 }
 
-/** The last join is cached, so that rows with the same seed and size share one measurement. */
+/** Caches the last join, so KPIs with the same seed and size share one measurement. */
 let known: { readonly seed: number; readonly isQuick: boolean; readonly join: Promise<Join> } | undefined
 
 function joinOf(task: Task): Promise<Join> {

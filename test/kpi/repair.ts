@@ -1,9 +1,9 @@
 /**
- * Repair [Adapter]: measures anti-entropy: the cost of a cycle when the owners are equal, and the time to repair owners that
- * differ.
+ * Anti-entropy KPIs: the cost of a cycle when the owners are in sync, and the time to repair owners that have diverged.
  *
- * Two compiled nodes own every key. One node drops a share of its keys without tombstones (DEBUG LOSE). MESH REPAIR is then
- * repeated and timed until a cycle finds no difference. DEBUG DIGEST on both nodes checks the result independently.
+ * Two compiled nodes both own every key. One drops a fraction of its keys without tombstones (DEBUG LOSE). MESH REPAIR
+ * is then timed and repeated until a cycle finds no difference. DEBUG DIGEST on both nodes verifies the result
+ * independently.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { loadKeys } from '../bench/load.ts'
@@ -47,7 +47,7 @@ async function countersOf(client: RespSocket): Promise<Counters> {
   }
 }
 
-/** Runs one repair cycle and returns the counters after its end. */
+/** Runs one repair cycle and returns the counters once it completes. */
 async function compared(client: RespSocket): Promise<Counters> {
   const { cycles } = await countersOf(client)
   await client.call('MESH', 'REPAIR')
@@ -88,7 +88,7 @@ async function cpuMs(mesh: MeshProcesses): Promise<number> {
   return seconds * 1000
 }
 
-/** Two nodes that have the same keys, and a client of the first. */
+/** Calls `run` with two in-sync nodes and a client connected to the first. */
 async function withEqualOwners(
   { isQuick, say }: Task,
   run: (mesh: MeshProcesses, client: RespSocket, keys: number) => Promise<Finding>,
@@ -135,7 +135,8 @@ function diverged(task: Task): Promise<Finding> {
 function clean(task: Task): Promise<Finding> {
   return withEqualOwners(task, async (mesh, client, keys) => {
     const before = await countersOf(client)
-    // MESH INFO costs more than a cycle, so nobody polls meanwhile. The baseline is the same time without cycles.
+    // MESH INFO costs more than a cycle, so do not poll during the measurement. The baseline is an equal period without
+    // cycles.
     const meanMsOf = async (...words: string[]): Promise<number> => {
       const startMs = await cpuMs(mesh)
       for (let cycle = 0; cycle < CLEAN_CYCLES; cycle++) {

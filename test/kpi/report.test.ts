@@ -1,5 +1,5 @@
 /**
- * Tests that the page of figures keeps earlier results and lists every row.
+ * Tests that the KPI report keeps earlier results and lists every KPI.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -24,7 +24,7 @@ function found(value: number, holds = true): Finding {
   return { values: { 'wait, s': value }, holds }
 }
 
-test('the page keeps the figures of rows and placements that were not measured again', () => {
+test('the report keeps results for KPIs and placements that were not remeasured', () => {
   const [first, second] = [row('first'), row('second', ['spread'])]
   const once = pageWith(
     EMPTY,
@@ -52,7 +52,7 @@ test('a line has the placement, the result, the target, and whether it is met', 
   )
 })
 
-test('docs/inside/figures.md has every row with its question and its target', async () => {
+test('docs/inside/figures.md lists every KPI with its question and target', async () => {
   const rows = await allRows()
   assert.equal(new Set(rows.map(({ name }) => name)).size, rows.length, 'names are unique')
   const page = readFileSync(new URL('../../docs/inside/figures.md', import.meta.url), 'utf8')

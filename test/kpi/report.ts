@@ -1,8 +1,8 @@
 /**
- * Report [Rule]: formats results as a line of text, as a JSON record, and as the table of docs/inside/figures.md.
+ * Formats KPI results as a text line, a JSON record, or the table in docs/inside/figures.md.
  *
- * The page keeps the last result of every row and placement, so one row can be measured again without the other rows. The text between the kpi
- * markers is generated: do not edit that text by hand.
+ * The page keeps the latest result for every KPI and placement, so one KPI can be remeasured on its own. The text
+ * between the kpi markers is generated; do not edit it by hand.
  */
 import { PLACEMENTS, type Placement } from '../support/mesh-processes.ts'
 import type { Finding, Row } from './row.ts'
@@ -53,7 +53,7 @@ export function definitionOf(row: Row): string {
 
 const HEAD = [`| row | what | target | ${PLACEMENTS.join(' | ')} |`, '|---|---|---|---|---|']
 
-/** `earlier`: the cells of the row so far, one for each placement. */
+/** `earlier` holds the row's existing cells, one per placement. */
 function lineOfTable(row: Row, measured: readonly Measured[], earlier: readonly string[]): string {
   const cells = PLACEMENTS.map((placement, at) => {
     if (!row.placements.includes(placement)) return NOT_APPLICABLE

@@ -1,15 +1,16 @@
 /**
- * Row [Data]: one row of the KPI table: a question about the mesh, a target, and the function that measures the answer.
+ * Defines a KPI: a question about the mesh, a target, and a function that measures it.
  *
- * table.ts collects the `rows` that the files of this directory export, so a target stays next to its measurement. Rows run
- * compiled nodes. A row starts its own processes, stops them even after a failure, and decides whether its target is met.
+ * table.ts collects the `rows` exported by the files in this directory, so each target stays next to its measurement.
+ * KPIs run compiled nodes. Each one starts its own processes, stops them even on failure, and decides whether its
+ * target is met.
  */
 import type { Placement } from '../support/mesh-processes.ts'
 
 export interface Task {
-  /** One of the `placements` of the row. */
+  /** One of the KPI's `placements`. */
   readonly placement: Placement
-  /** A fraction of the work, to see that the measurement itself works: never written into the docs. */
+  /** Runs a scaled-down smoke test. Its results are never written to the docs. */
   readonly isQuick: boolean
   readonly seed: number
   /** Prints a progress line. */
@@ -17,7 +18,7 @@ export interface Task {
 }
 
 export interface Finding {
-  /** In the order in which they are shown. A unit follows the name after a comma: `longest wait, ms`. */
+  /** Listed in display order. A key may include a unit after a comma: `longest wait, ms`. */
   readonly values: Readonly<Record<string, number>>
   readonly holds: boolean
   readonly note?: string
@@ -27,9 +28,9 @@ export interface Row {
   /** The name for `--only`: kebab-case, unique. */
   readonly name: string
   readonly question: string
-  /** The target as text. `Finding.holds` says whether the target was met. */
+  /** Human-readable target. `KpiResult.holds` reports whether it was met. */
   readonly target: string
-  /** The placements that the row can measure. Without `--placement` it measures the first. */
+  /** Supported placements. The first is used unless `--placement` is given. */
   readonly placements: readonly Placement[]
   measure(task: Task): Promise<Finding>
 }

@@ -1,9 +1,12 @@
 /**
- * KPI [Adapter]: npm run kpi [-- --only row,...] [--except row,...] [--placement together|spread|both] [--quick] [--seed n] [--list]
- * [--write]: checks whether the mesh meets its targets on this machine. Without --placement, a row measures the default placement if it can.
+ * Checks whether the mesh meets its KPI targets on this machine.
  *
- * Prints one line after each row, then a table, then one line of JSON. Exits with 1 when a row misses its target. --write puts
- * the figures into docs/inside/figures.md. --list prints the rows and measures nothing.
+ *   npm run kpi [-- --only name,...] [--except name,...] [--placement together|spread|both]
+ *               [--quick] [--seed n] [--list] [--write]
+ *
+ * Without --placement, each KPI uses the default placement if it supports it. Prints one line per KPI, then a table,
+ * then one line of JSON. Exits with 1 if any target is missed. --write updates docs/inside/figures.md. --list lists the
+ * KPIs without running them.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
@@ -83,5 +86,5 @@ else {
   console.log(JSON.stringify({ ...machine, isQuick: flags.quick, rows: done.map(recordOf) }))
 }
 if (flags.write && !flags.quick) writeFileSync(PAGE, pageWith(readFileSync(PAGE, 'utf8'), rows, done))
-// Exit explicitly: a failed row may have left sockets or timers that keep the process alive.
+// Exit explicitly: a failed KPI may have leaked sockets or timers that keep the process alive.
 process.exit(done.every(({ finding }) => finding.holds) ? 0 : 1)

@@ -1,8 +1,8 @@
 /**
- * Simulation [Adapter]: the KPI rows that run simulated meshes through random network partitions, in virtual time.
+ * KPIs that run simulated meshes through random network partitions in virtual time.
  *
- * The data simulator runs with network faults only and without persistence, with one seed for each run. Any violation fails the row: a lost write, an
- * undone delete, or a history without a valid order.
+ * The data simulator runs with network faults only, no persistence, and one seed per run. Any violation fails the KPI:
+ * a lost write, an undone delete, or a history with no valid ordering.
  */
 import { type RunOptions, type RunReport, runData } from '../simulation/data.ts'
 import { LASTING, type TroubleKind } from '../simulation/troubles.ts'

@@ -1,5 +1,5 @@
 /**
- * Soak [Adapter]: the KPI row that runs a mesh for half an hour under load and faults.
+ * Soak KPI: runs a mesh for half an hour under load and faults.
  */
 import { holds, lineOf } from '../soak/report.ts'
 import { soak } from '../soak/soak.ts'

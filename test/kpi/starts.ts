@@ -1,8 +1,6 @@
 /**
- * Starts [Adapter]: starts three nodes at the same moment, twenty times. Half of the starts run beside processes that keep the CPU
- * busy.
- *
- * After a node has logged "ready", no write of a client may fail.
+ * Startup KPI: starts three nodes simultaneously, twenty times, half of them under CPU contention. No client write may
+ * fail once a node has logged "ready".
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { freshStart } from '../process/fresh-meshes.ts'

@@ -1,5 +1,5 @@
 /**
- * KPI table [Adapter]: collects the rows of all files in this directory that export `rows`.
+ * Collects the KPIs from every file in this directory that exports `rows`.
  */
 import { readdirSync } from 'node:fs'
 import type { Row } from './row.ts'

@@ -1,5 +1,5 @@
 /*
- * Flows of BullMQ 5 and 6. The producer connects to the entry node, and the workers to another node.
+ * Test flows for BullMQ 5 and 6. The producer connects to the entry node, and the workers to another node.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -20,7 +20,7 @@ const STUCK_WORKER = `
     .on('error', () => {})
   process.stdin.on('end', process.exit).resume()`
 
-/** A queue, and the other objects of BullMQ that belong to it. */
+/** A queue and its associated BullMQ objects. */
 class Application {
   readonly site: Site
   readonly dependency: string
@@ -41,7 +41,7 @@ class Application {
   }
 
   events(): BullMQ.QueueEvents {
-    // From the first event on: the first job may be added before the reader has connected.
+    // Read from the first event, since a job may be added before the reader connects.
     const options = { connection: this.site.entry, lastEventId: '0' }
     return this.site.watch(new this.#bullmq.QueueEvents(this.queue.name, options), (one) => one.close())
   }
@@ -221,7 +221,7 @@ async function stalled(app: Application, address: Address, cutOff: (killWorker: 
   assert.deepEqual(stalledIds, [first!.id])
 }
 
-/** The killed node is the primary of the queue, and the only node that the first worker knows. */
+/** Kills the queue's primary, which is also the only node the first worker knows. */
 async function stalledByNode(dependency: string, { name }: Site, mesh: MeshProcesses): Promise<void> {
   const keys = [`bull:${name}:wait`]
   const [primary] = await primariesOf(mesh.at(0), keys)
@@ -241,8 +241,8 @@ async function stalledByNode(dependency: string, { name }: Site, mesh: MeshProce
   } finally {
     if (!victim.isRunning) await mesh.restart(victim)
     await mesh.formed(mesh.members.length)
-    // Cluster-aware clients of later flows learn the nodes only once.
-    // In a mesh of five that is together, the victim returns as a standby.
+    // Cluster-aware clients in later flows discover the nodes only once. In a five-node mesh in single-primary mode,
+    // the victim rejoins as a standby.
     const isListed = (reply: Reply) =>
       mesh.members.filter(({ port }) => JSON.stringify(reply).includes(`"${port}"`)).length >= 3
     for (const member of mesh.members) await until(member, ['CLUSTER', 'SLOTS'], isListed)

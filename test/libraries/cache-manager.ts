@@ -1,5 +1,5 @@
 /*
- * Flows of cache-manager with its usual store, @keyv/redis. Two caches connect to different nodes.
+ * Test flows for cache-manager with its usual store, @keyv/redis. Two caches connect to different nodes.
  */
 import assert from 'node:assert/strict'
 import KeyvRedis from '@keyv/redis'
@@ -51,7 +51,7 @@ export const cacheManager: Library = {
       const [writer, reader] = caches(site)
       const keys = [`${site.name}a`, `${site.name}b`]
       await writer.mset(keys.map((key) => ({ key, value: key })))
-      // Keyv reports a refusal only as an event, and the next request would open a closed connection again.
+      // Keyv reports a refusal only as an event, and the next request would reopen a closed connection.
       site.throwIfFailed()
       assert.deepEqual(await reader.mget(keys), keys)
       await writer.mdel(keys)

@@ -1,12 +1,12 @@
 /*
- * Flows with scripts of the application itself: defineCommand of ioredis, and defineScript of node-redis.
+ * Test flows for application-defined scripts: ioredis defineCommand and node-redis defineScript.
  */
 import assert from 'node:assert/strict'
 import type * as IORedis from 'ioredis'
 import type * as NodeRedis from 'redis'
 import { type Library, load, type Site } from './flow.ts'
 
-/** The comment makes the script new to the server, so that the client has to send it. */
+/** The Lua comment makes the script unique, so the client has to send its source. */
 function transferScript(site: Site): string {
   return `-- ${site.name}
     if tonumber(ARGV[1]) <= 0 then return redis.error_reply('AMOUNT must be positive') end
@@ -31,7 +31,7 @@ function library(title: string, dependency: string, open: (site: Site) => Promis
     assert.deepEqual(await bank.twiceInPipeline(...keys, 2), [3, 5].map(balances))
     assert.deepEqual(await bank.twiceInMulti(...keys, 3), [8, 11].map(balances))
     assert.deepEqual(await site.ioredis(site.other).mget(...keys), ['-11', '11'])
-    // The client now sends only the hash of the script, also for keys of other primaries.
+    // From here on the client sends only the script's hash, even for keys on other primaries.
     for (const tag of 'abcdef') {
       assert.deepEqual(
         await bank.twiceInMulti(`{${tag}}${keys[0]}`, `{${tag}}${keys[1]}`, 1),

@@ -1,7 +1,7 @@
 /*
- * Flow: one thing that applications do with a library, and the servers that it runs against.
+ * Defines a flow (one use case of a third-party library) and the fixture it runs in.
  *
- * A flow uses the library as its README does, with the default key prefixes. It throws if a result is wrong.
+ * A flow uses the library as its README does, with the default key prefixes, and throws if a result is wrong.
  */
 import { createRequire } from 'node:module'
 import { Redis } from 'ioredis'
@@ -17,10 +17,10 @@ export interface Address {
 
 export interface Library {
   readonly title: string
-  /** Its name in package.json. */
+  /** The dependency name in package.json. */
   readonly dependency: string
   readonly flows: Readonly<Record<string, Flow>>
-  /** The library has a short deadline of its own, which it would miss while other flows keep this process busy. */
+  /** Set if the library has a short internal timeout that it would hit while other flows keep this process busy. */
   readonly runsAlone?: boolean
   /** Flows that use unrelated keys in one script or transaction: `placement spread` refuses them. */
   readonly crossSlotFlows?: Readonly<Record<string, Flow>>
@@ -34,12 +34,12 @@ interface ErrorSource {
   on(event: 'error', listener: (error: Error) => void): unknown
 }
 
-/** One run of a flow: where it connects, and what has to be closed after it. */
+/** State for one run of a flow: the addresses to connect to and the resources to close afterwards. */
 export class Site {
   /** A name for a queue, lock or key that no other run uses. */
   readonly name: string
   readonly entry: Address
-  /** Where the second party connects, such as a worker. In a mesh this is another node. */
+  /** Address for the second client, such as a worker. In a mesh this is a different node. */
   readonly other: Address
   readonly #closers: (() => unknown)[] = []
   readonly #failure = new AbortController()
@@ -68,7 +68,10 @@ export class Site {
     this.#closers.push(close)
   }
 
-  /** Libraries report errors of background work as events and go on. Here such an error fails the flow. */
+  /**
+   * Fails the flow on any 'error' event from `source`, since libraries report background errors that way and then
+   * continue. Also closes `source` when the flow ends.
+   */
   watch<T extends ErrorSource>(source: T, close: (source: T) => unknown): T {
     source.on('error', (error) => this.#failure.abort(error))
     this.defer(() => close(source))
@@ -96,5 +99,5 @@ export function range(count: number): number[] {
   return Array.from({ length: count }, (_, i) => i)
 }
 
-/** Loads a package that has no usable types, or that is tested in two versions with the types of one. */
+/** Loads a package that has no usable types, or that is tested in two versions using one version's types. */
 export const load = createRequire(import.meta.url)

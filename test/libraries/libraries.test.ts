@@ -19,7 +19,7 @@ const REFUSAL = /CROSSSLOT Keys in request don't hash to the same slot.*placemen
 const WANTED = new RegExp(process.env.FLOWS ?? '')
 const SIDE_BY_SIDE = { concurrency: 24 }
 
-// Loading a package blocks this process. In the middle of a flow, the clients of other flows would time out meanwhile.
+// Loading a package blocks the event loop. Doing so mid-flow would time out the clients of other flows.
 for (const { dependency } of LIBRARIES) load(dependency)
 
 const outcomes = new Outcomes()
@@ -42,7 +42,7 @@ async function runFlow({ context, setup, entry, other }: Round, library: Library
     isRefused ? `${title} is refused` : title,
     { timeout: 2 * FLOW_DEADLINE_MS },
     async () => {
-      // Clients keep the error of a queued command in a field of the error of EXEC.
+      // Clients expose a queued command's error as a field of the EXEC error.
       if (isRefused) await assert.rejects(site.run(flow), (error) => REFUSAL.test(inspect(error)))
       else await site.run(flow)
       hasPassed = true
@@ -75,7 +75,7 @@ for (const [setup, size] of [
   ['auto', sized(3, 5)],
   ['spread', 3],
 ] as const) {
-  test(`libraries work at every node of a mesh of ${size} with placement ${setup}`, SIDE_BY_SIDE, (context) =>
+  test(`libraries work through every node of a ${size}-node mesh with placement ${setup}`, SIDE_BY_SIDE, (context) =>
     withMesh(size, ['--placement', setup], async (mesh) => {
       const rounds = mesh.members.map((entry, i) => ({
         context,

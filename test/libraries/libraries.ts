@@ -1,5 +1,5 @@
 /*
- * Libraries: all libraries that are tested, and the table of docs/use/libraries.md that is made from them.
+ * Lists all tested libraries and generates the compatibility table in docs/use/libraries.md.
  */
 import { bullmq } from './bullmq.ts'
 import { cacheManager } from './cache-manager.ts'
@@ -37,7 +37,7 @@ export function versionOf({ dependency }: Library): string {
   return load(`../../node_modules/${dependency}/package.json`).version.replace(/^v/, '')
 }
 
-/** What each flow did in each setup. A flow that has failed at one entry node has failed. */
+/** The outcome of each flow in each setup. A failure at any entry node counts as a failure. */
 export class Outcomes {
   readonly #outcomes = new Map<string, Outcome>()
 

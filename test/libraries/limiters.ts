@@ -1,5 +1,5 @@
 /*
- * Flows of Bottleneck and rate-limiter-flexible. Two limiters share one limit, and connect to different nodes.
+ * Test flows for Bottleneck and rate-limiter-flexible. Two limiters on different nodes share one limit.
  */
 import assert from 'node:assert/strict'
 import Bottleneck from 'bottleneck'
@@ -20,7 +20,8 @@ async function bottlenecks(site: Site, options: Bottleneck.ConstructorOptions): 
 export const bottleneck: Library = {
   title: 'Bottleneck',
   dependency: 'bottleneck',
-  // A limiter evicts another one that is silent for a second. That one then fails with UNKNOWN_CLIENT, also on Redis 7.
+  // A limiter evicts any other limiter that is unresponsive for a second, which then fails with UNKNOWN_CLIENT (on
+  // Redis 7 too).
   runsAlone: true,
   flows: {
     async maxConcurrent(site) {

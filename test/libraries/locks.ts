@@ -1,5 +1,5 @@
 /*
- * Flows of redlock and redis-semaphore. The two parties that want a lock connect to different nodes.
+ * Test flows for redlock and redis-semaphore. The two competing clients connect to different nodes.
  */
 import assert from 'node:assert/strict'
 import { MultiSemaphore, Mutex, Semaphore } from 'redis-semaphore'
@@ -12,13 +12,13 @@ interface Lock {
   extend(ms: number): Promise<Lock>
 }
 
-/** What redlock 4 and 5 have in common. */
+/** The API common to redlock 4 and 5. */
 interface Redlock {
   acquire(resources: string[], ms: number): Promise<Lock>
   release(lock: Lock): Promise<unknown>
 }
 
-/** Both parties add to a counter by GET and SET. Without mutual exclusion, they lose updates. */
+/** Both clients increment a counter with GET and SET. Without mutual exclusion, they would lose updates. */
 async function countUnderLock(site: Site, lockerAt: (address: Address) => () => Promise<() => unknown>) {
   const key = `count:${site.name}`
   const count = async (address: Address) => {
@@ -38,7 +38,7 @@ export function redlock(dependency: string): Library {
   const open = (site: Site, address: Address, settings = {}): Redlock => {
     const exported = load(dependency)
     const locker = new (exported.default ?? exported)([site.ioredis(address)], settings)
-    // A failed attempt says only that there was no quorum. The error of the server comes as an event.
+    // A failed attempt reports only a missing quorum. The server's error arrives as an event.
     let cause: Error | undefined
     for (const event of ['error', 'clientError']) locker.on(event, (error: Error) => (cause = error))
     return {
@@ -83,7 +83,7 @@ export function redlock(dependency: string): Library {
 
 const ONE_ATTEMPT = { acquireAttemptsLimit: 1 }
 
-/** The holders take all permits. The rival gets its permits only after one of them has released its own. */
+/** The holders take all permits. The contender can acquire only after one of them releases. */
 async function exhaust(site: Site, holders: readonly Mutex[], rival: Mutex): Promise<void> {
   for (const one of [...holders, rival]) site.defer(() => one.release())
   for (const holder of holders) await holder.acquire()

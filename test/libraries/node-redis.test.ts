@@ -1,4 +1,6 @@
-/* What node-redis builds on JSON and on CLIENT TRACKING, in the default mesh. */
+/*
+ * Tests the node-redis features built on JSON and CLIENT TRACKING against the default mesh.
+ */
 import assert from 'node:assert/strict'
 import test, { after, type TestContext } from 'node:test'
 import { BasicClientSideCache, createClient } from 'redis'
@@ -54,7 +56,7 @@ for (const RESP of [2, 3] as const)
     )
   })
 
-test('clientSideCache answers from memory, and follows writes at other nodes and the loss of the primary', async (t) => {
+test('clientSideCache serves from memory, and stays correct across writes on other nodes and primary failure', async (t) => {
   const cache = new BasicClientSideCache()
   const client = await clientOf(t, { RESP: 3, clientSideCache: cache })
   const write = (value: string) => until(other!, ['SET', 'k', value], ({ type }) => type === 'status')

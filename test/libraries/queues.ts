@@ -1,5 +1,5 @@
 /*
- * Flows of Bull and Bee-Queue. The producer connects to the entry node, and the worker to another node.
+ * Test flows for Bull and Bee-Queue. The producer connects to the entry node, and the worker to another node.
  */
 import assert from 'node:assert/strict'
 import BeeQueue from 'bee-queue'
@@ -125,7 +125,7 @@ export const beeQueue: Library = {
       const { producer } = await beeQueues(site, { stallInterval: 100 })
       const client = site.ioredis(site.other)
       const job = await producer.createJob({}).save()
-      // This is all that a worker has done if it dies right after it took the job.
+      // Simulate a worker that crashes right after taking the job.
       await client.brpoplpush(`bq:${site.name}:waiting`, `bq:${site.name}:active`, 0)
       await waitUntil('the job has stalled', async () => (await producer.checkStalledJobs()) === 1)
       assert.equal((await producer.checkHealth()).waiting, 1)

@@ -1,6 +1,6 @@
 /*
- * Flows of the Redis streams adapter of socket.io: two servers with one client each. All flows share the default stream, and
- * each has a namespace of its own.
+ * Test flows for the socket.io Redis streams adapter: two servers with one client each. All flows share the default
+ * stream, but each has its own namespace.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -12,7 +12,10 @@ import { Server, type ServerOptions } from 'socket.io'
 import { io } from 'socket.io-client'
 import { type Library, range, type Site, waitUntil } from './flow.ts'
 
-/** The adapter closes its copy of the client only after a blocking read has returned, which may be after the end of the node. */
+/**
+ * The adapter closes its duplicated client only after a blocking read returns, which may be after the node has shut
+ * down.
+ */
 function closeCopiesOf(site: Site, redis: Redis | Cluster): void {
   const duplicate: () => Redis | Cluster = redis.duplicate.bind(redis)
   Object.assign(redis, { duplicate: () => site.watch(duplicate(), (copy) => copy.disconnect()) })
@@ -41,14 +44,14 @@ async function serverWithClient(site: Site, redis: Redis | Cluster, options: Par
 async function twoServers(site: Site, clients: (Redis | Cluster)[], options: Partial<ServerOptions> = {}) {
   const near = await serverWithClient(site, clients[0]!, options)
   const far = await serverWithClient(site, clients[1]!, options)
-  // The adapter does not say when it begins to read the stream.
+  // The adapter does not signal when it starts reading the stream.
   let isReading = false
   far.client.on('probe', () => (isReading = true))
   await waitUntil('the second server reads the stream', () => isReading || !near.namespace.emit('probe'))
   return { near, far }
 }
 
-/** The adapter counts the servers with PUBSUB NUMSUB, and waits for that many answers. */
+/** The adapter counts servers with PUBSUB NUMSUB and waits for that many replies. */
 async function queryAllServers(site: Site, clients: (Redis | Cluster)[]): Promise<void> {
   const { near, far } = await twoServers(site, clients)
   await waitUntil('two servers are counted', async () => (await near.namespace.adapter.serverCount()) === 2)
@@ -91,7 +94,8 @@ export const socketIo: Library = {
       const clients = [site.entry, site.other].map((seed) =>
         site.watch(new Cluster([seed]), (one) => one.disconnect()),
       )
-      // The adapter adds up the counts of all nodes. `command-scope node` does this for all connections.
+      // The adapter sums the counts from all nodes, so each must report only its own. `command-scope node` would set
+      // this for all connections.
       for (const cluster of clients) {
         await waitUntil('the client knows the nodes', () => cluster.status === 'ready')
         await Promise.all(cluster.nodes().map((node) => node.call('MESH', 'SCOPE', 'NODE')))

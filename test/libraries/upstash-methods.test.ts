@@ -1,4 +1,7 @@
-/* Every method of @upstash/redis, with its default settings, through a replica. The results are those of its documents. */
+/*
+ * Calls every @upstash/redis method through a replica, with default settings. Expected results come from its
+ * documentation.
+ */
 import assert from 'node:assert/strict'
 import test, { after } from 'node:test'
 import { Redis } from '@upstash/redis'
@@ -12,12 +15,12 @@ const url = `http://127.0.0.1:${mesh.members.find(({ name }) => name !== primary
 const redis = new Redis({ url, token: 'local' })
 const plain = new Redis({ url, token: 'local', enableAutoPipelining: false })
 
-/** Search, vectors and arrays are not wanted (docs/use/differences.md). The others send nothing. */
+/** Search, vectors and arrays are out of scope (docs/use/differences.md). The other methods listed send no request. */
 const LEFT_OUT =
   /^(search|vector|ar[a-z]+|constructor|use|addTelemetry|autoPipeline|client|opts|enable.*|readYourWrites.*)$/
 const called = new Set<string>()
 
-/** Calls a method by its name. Its types would refuse a table. */
+/** Calls a method by name, bypassing the SDK's types, which do not allow table-driven calls. */
 function call(name: string, args: readonly unknown[]): unknown {
   called.add(name)
   const [first, second] = name.split('.') as [string, string?]
@@ -25,11 +28,11 @@ function call(name: string, args: readonly unknown[]): unknown {
   return Reflect.get(owner, second ?? first).call(owner, ...args)
 }
 
-/** A method, its arguments, and its result. A function takes the result and says whether it is right. */
+/** A method, its arguments, and the expected result or a predicate on it. */
 type Line = readonly [name: string, args: readonly unknown[], result: unknown]
 
 function family(name: string, ...lines: Line[]): void {
-  test(`the methods for ${name}`, async () => {
+  test(`methods for ${name}`, async () => {
     await redis.flushall()
     for (const [method, args, expected] of lines) {
       const result = await call(method, args)
@@ -153,7 +156,7 @@ family('JSON',
 test('the methods that return builders and subscribers', async () => {
   const make = <Name extends keyof Redis>(name: Name): Redis[Name] =>
     ((...args: unknown[]) => call(name, args)) as Redis[Name]
-  // With its automatic pipelines, the SDK cannot build this command.
+  // The SDK cannot build this command with auto-pipelining enabled.
   called.add('bitfield')
   assert.deepEqual(await plain.bitfield('bits').set('u8', 0, 255).incrby('u8', 0, 2).exec(), [0, 1])
   assert.deepEqual(await make('pipeline')().set('k', 1).incr('k').exec(), ['OK', 2])
@@ -180,7 +183,7 @@ test('the sync token changes with each write, and not with a read', async () => 
   assert.equal(tokens[1], tokens[2])
 })
 
-test('no method is left out', () => {
+test('every method is covered', () => {
   const names = [...Object.keys(plain), ...Object.getOwnPropertyNames(Object.getPrototypeOf(Redis.prototype))]
     .filter((name) => !LEFT_OUT.test(name))
     .flatMap((name) =>

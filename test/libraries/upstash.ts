@@ -1,4 +1,6 @@
-/* The libraries of Upstash over REST: in Node.js, and in a runtime that has only `fetch`. */
+/*
+ * Test flows for the Upstash libraries over REST, in Node.js and in a runtime that has only `fetch`.
+ */
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
 import { EdgeVM } from '@edge-runtime/vm'
@@ -8,7 +10,7 @@ import type { Redis, RedisConfigNodejs } from '@upstash/redis'
 import { buildSync } from 'esbuild'
 import { type Address, type Flow, type Library, load, range, waitUntil } from './flow.ts'
 
-/** A node without tokens accepts any token from its own machine. */
+/** A node with no tokens configured accepts any token from localhost. */
 function credentialsOf({ host, port }: Address): { url: string; token: string } {
   return { url: `http://${host}:${port + 2000}`, token: 'local' }
 }
@@ -99,12 +101,12 @@ export function upstashRedis(dependency: string): Library {
   }
 }
 
-/** No test runs into the end of this window. */
+/** Long enough that no test crosses a window boundary. */
 const WINDOW = '100000 d'
 
 export function upstashRatelimit(dependency: string): Library {
   const Limiter: typeof Ratelimit = load(dependency).Ratelimit
-  // With a timeout the library allows a request that the server does not answer.
+  // Disable the timeout, or the library would allow requests when the server does not respond.
   const limiterAt = (address: Address, options: Partial<ConstructorParameters<typeof Ratelimit>[0]>) =>
     new Limiter({
       redis: connect(address),

@@ -1,4 +1,4 @@
-// Dropped gossip packets, logged in one line a minute.
+// Checks that dropped gossip packets are summarized in one log line per minute.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -1,8 +1,7 @@
 /*
- * Messages about members, as an operator reads them.
+ * Tests the membership log messages that operators see.
  *
- * The test sets the state of each node in a small world; time passes in steps, and all messages since the last check
- * are compared word by word.
+ * Each test sets node states in a small fixture, advances time in steps, and compares all new messages verbatim.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -121,7 +120,7 @@ test('a node that fails before its join was logged is logged as failed', () => {
   assert.deepEqual(world.heard(), ['notice: node-2 is back after 2.0 s'])
 })
 
-test('a member that never replied to this node is logged as failed, after enough time', () => {
+test('a member that never replied to this node is logged as failed after a timeout', () => {
   const world = new World('node-1')
   world.set('away', 'node-2')
   world.pass(5000)
@@ -133,7 +132,7 @@ test('a member that never replied to this node is logged as failed, after enough
   assert.deepEqual(world.heard(), ['warning: node-3 does not respond'])
 })
 
-test('a removed node that is a member again only for a moment gets no line', () => {
+test('a removed node that rejoins only briefly is not logged', () => {
   const world = new World('node-2', 'node-3')
   world.remove('node-3', 'node-1')
   world.pass(1000)
@@ -159,7 +158,7 @@ test('a node that fails and restarts gets two lines, although its former process
   assert.deepEqual(world.heard(), ['warning: node-3 does not respond', 'notice: node-3 is back after 1.0 s'])
 })
 
-test('the loss of a majority is logged with its consequence, and so is its return', () => {
+test('majority loss is logged with its consequence, and so is recovery', () => {
   const world = new World('node-2', 'node-3')
   world.set('away', 'node-2', 'node-3')
   world.lostShare = 1
@@ -256,7 +255,7 @@ test('short interruptions are not logged', () => {
   assert.deepEqual(world.heard(), [])
 })
 
-test('above a limit nodes that never return are forgotten', () => {
+test('beyond a limit, nodes that never return are no longer tracked', () => {
   const world = new World('node-2')
   for (let i = 0; i < FORMER_MAX + 50; i += 50) {
     const names = Array.from({ length: 50 }, (_, k) => `guest-${i + k}`)
@@ -268,7 +267,7 @@ test('above a limit nodes that never return are forgotten', () => {
   assert.ok(world.story.nodesCount <= FORMER_MAX)
 })
 
-test('the node goes on looking while keys are unavailable, because no event tells it of their recovery', () => {
+test('the node keeps polling while keys are unavailable, because no event signals their recovery', () => {
   const world = new World('node-2')
   world.lostShare = 0.3
   world.pass(5000)

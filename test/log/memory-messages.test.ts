@@ -1,10 +1,10 @@
-// Messages when a node has no memory left for writes, and when it has some again.
+// Tests the messages logged when a node runs out of memory for writes and when it recovers.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { MemoryMessages } from '../../src/log/memory-messages.ts'
 
-test('full memory is logged once, and so is its end; short peaks are not', () => {
+test('memory exhaustion and recovery are each logged once, and short spikes are not logged', () => {
   const lines: string[] = []
   const story = new MemoryMessages({
     report: (level, _event, sentence) => lines.push(`${level}: ${sentence}`),
@@ -27,7 +27,7 @@ test('full memory is logged once, and so is its end; short peaks are not', () =>
   ])
 })
 
-test('at 80 % a node that evicts nothing warns once and names allkeys-lru', () => {
+test('at 80% usage, a node without eviction warns once and suggests allkeys-lru', () => {
   const warnings = (maxmemoryBytes: number, policy: string): string[] => {
     const lines: string[] = []
     const messages = new MemoryMessages({ report: (_level, _event, sentence) => lines.push(sentence) })

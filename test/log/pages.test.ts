@@ -1,10 +1,10 @@
 /*
- * The pages for operators quote log lines and error replies as the program writes them. A block names what it quotes:
+ * Checks that the operator docs quote log lines and error replies exactly. Each code block names its source:
  *
- *   ```log not-run log away no-quorum      sentences of SITUATIONS
- *   ```text not-run reply DOWN             constants of src/routing/forwarding/refusals.ts
+ *   ```log not-run log away no-quorum      messages from SITUATIONS
+ *   ```text not-run reply DOWN             constants in src/routing/forwarding/refusals.ts
  *
- * `UPDATE_DOCS=1` writes the blocks.
+ * `UPDATE_DOCS=1` regenerates the blocks.
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
@@ -27,7 +27,7 @@ const PAGES = filesBelow('docs/run', '.md')
 const QUOTING = /^(```\w+ not-run (?:log|reply) )([\w -]+)\n([\s\S]*?)^```$/gm
 const STRANGER = '10.0.0.4'
 
-/** A mesh in which `gone` of `count` nodes do not answer. */
+/** A mesh in which `gone` of `count` nodes are unresponsive. */
 function lost(count: number, gone: number, lostShare: number): MemberView {
   const others = Array.from({ length: count - 1 }, (_, index): SeenNode => {
     return { id: `${index}`, name: `${index}`, birth: 1, state: index < gone ? 'away' : 'ready' }
@@ -35,7 +35,7 @@ function lost(count: number, gone: number, lostShare: number): MemberView {
   return { others, lostShare, missingCount: 1 } as unknown as MemberView
 }
 
-/** When memory is nearly full, when it is full, and when it has room again. */
+/** Returns the lines logged when memory is nearly full, full, and available again. */
 function memoryLines(): string[] {
   const lines: string[] = []
   const messages = new MemoryMessages({ report: (_level, _event, sentence) => lines.push(sentence) })
@@ -104,7 +104,7 @@ function quote(name: string): string {
   return `${line}\n`
 }
 
-test('log lines and error replies on the pages are those of the program (UPDATE_DOCS=1 writes them)', () => {
+test('log lines and error replies in the docs match the code (UPDATE_DOCS=1 writes them)', () => {
   let count = 0
   for (const file of PAGES) {
     const page = readText(file)

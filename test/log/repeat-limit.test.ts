@@ -1,10 +1,10 @@
-// Repeated messages are logged rarely.
+// Tests rate limiting of repeated log messages.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { AGAIN_MS, KINDS_MAX, RepeatLimit } from '../../src/log/repeat-limit.ts'
 
-test('the same message is logged once in ten minutes, another one at once', () => {
+test('a repeated message is logged once per ten minutes, and a different one immediately', () => {
   const seldom = new RepeatLimit()
   assert.ok(seldom.noteIfDue('a', 0))
   assert.ok(!seldom.noteIfDue('a', AGAIN_MS - 1))
@@ -12,7 +12,7 @@ test('the same message is logged once in ten minutes, another one at once', () =
   assert.ok(seldom.noteIfDue('a', AGAIN_MS))
 })
 
-test('above the limit of remembered messages new ones are not logged until an old one expires', () => {
+test('when the message table is full, new messages are suppressed until an entry expires', () => {
   const seldom = new RepeatLimit()
   for (let i = 0; i < KINDS_MAX; i++) assert.ok(seldom.noteIfDue(`host ${i}`, i))
   assert.ok(!seldom.noteIfDue('one more', KINDS_MAX))

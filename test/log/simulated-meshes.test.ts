@@ -1,7 +1,7 @@
 /*
- * The log of whole nodes in a simulated mesh, as an operator reads it afterwards: what failed, and what followed.
+ * Checks that node logs in a simulated mesh show an operator what failed and what the consequences were.
  *
- * The log comes from the same nodes that main builds; the test compares the sentence of each line, without its times.
+ * The nodes are assembled as in production. The test compares the message of each line, ignoring times.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -28,7 +28,7 @@ class Night {
     this.mesh.world.runFor(ms)
   }
 
-  /** Runs until the mesh is calm again, and for a while after that. */
+  /** Runs until the mesh has settled, and for a while longer. */
   calm(): void {
     assert.ok(this.mesh.world.runUntil(() => this.mesh.isCalm, CALM_MS, 250))
     this.pass(5000)
@@ -61,7 +61,7 @@ test('a starting mesh logs its nodes, and nothing more afterwards', () => {
   assert.deepEqual(night.read(), {})
 })
 
-test('a killed, cut-off or frozen node and a lost majority take at most three lines per node', () => {
+test('a killed, partitioned or frozen node, or a lost majority, produces at most three lines per node', () => {
   const night = new Night(3)
   const { mesh } = night
   const { addresses, world } = mesh
@@ -117,7 +117,7 @@ test('a killed, cut-off or frozen node and a lost majority take at most three li
   assert.deepEqual(mesh.faults, [])
 })
 
-test('the failure of a third of a larger mesh takes only a few lines', () => {
+test('losing a third of a larger mesh produces only a few lines', () => {
   const night = new Night(12)
   night.read()
   for (let number = 0; number < 4; number++) night.mesh.crash(number, false)

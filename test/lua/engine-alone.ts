@@ -1,5 +1,5 @@
 /*
- * Engine alone: runs a script in the Lua engine without a node, and returns the reply that EVAL would give.
+ * Runs a script directly in the Lua engine, without a node, and returns the reply EVAL would give.
  */
 import { createHash } from 'node:crypto'
 import { Args, ReplyWriter, SlabPool } from '../../resp/index.ts'
@@ -10,7 +10,7 @@ import { type Reply, ReplyParser } from '../support/reply.ts'
 export const MB = 2 ** 20
 
 const OK = Buffer.from('+OK\r\n')
-/** Answers every command with OK. */
+/** Replies OK to every command. */
 const HOST: ScriptHost = {
   limits: { memoryBytesMax: 256 * MB, keptBytes: 0, replyBytesMax: 256 * MB },
   replies: { bytes: OK, length: OK.length },

@@ -1,5 +1,5 @@
 /*
- * Hostile scripts: scripts that never end, that allocate without end, or that recurse without end, each in its own way.
+ * Hostile Lua scripts that loop forever, allocate without bound or recurse without bound, each in a different way.
  */
 import { lines } from '../support/lua-text.ts'
 
@@ -29,7 +29,7 @@ export const ENDLESS = lines`
   local t = {} for i = 1, 100 do t = {t, t} end return t
 `
 
-/** `s` is a string of 1 MB. Each expression makes a new value, and a script keeps all of them. */
+/** `s` is a 1 MB string. Each expression allocates a new value, and the script retains all of them. */
 const ALLOCATIONS = lines`
   i + 0.5
   {}
@@ -71,7 +71,10 @@ const ALLOCATIONS = lines`
   redis.call('ping')
 `
 
-/** Reading a string makes V8 allocate it, if it was joined lazily. So values are made first, and then read all at once. */
+/**
+ * V8 concatenates lazily and allocates a string only when it is read, so create the values first and then read them
+ * all.
+ */
 const keeping = (value: string) =>
   `local list, kept = {s:byte(1, 7000)}, {} for i = 1, 1e9 do kept[i] = ${value} ` +
   "if i == 300 and type(kept[1]) == 'string' then for _, text in ipairs(kept) do text:byte(9) end end end"
@@ -128,7 +131,7 @@ export const RECURSIONS = lines`
 
 const filling = (piece: string) => piece.repeat(1e7 / piece.length)
 
-/** Scripts of 10 MB, and long chains within the limit of tokens. Each returns 1 if it compiles. */
+/** 10 MB scripts, and long chains that stay within the token limit. Each returns 1 if it compiles. */
 export const HUGE_SOURCES: Record<string, () => string> = {
   comment: () => `--${filling('x')}\nreturn 1`,
   'line breaks': () => `${filling('\n')}return 1`,

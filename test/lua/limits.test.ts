@@ -5,21 +5,21 @@ import { lines } from '../support/lua-text.ts'
 import { textOf } from './engine-alone.ts'
 import { ENDLESS, RECURSIONS } from './hostile-scripts.ts'
 
-test('the host can end each endless script, and the next script starts clean', () => {
+test('the host can abort any runaway script, and the next script starts clean', () => {
   for (const script of ENDLESS) {
     let ticks = 0
-    // Only one tick says this, so a script that caught it would go on to the other text.
+    // Only one tick returns this error, so a script that caught it would fail with the other message.
     const interruption = () => (++ticks < 20 ? undefined : ticks === 20 ? 'ERR killed' : 'ERR caught')
     assert.match(textOf(script, { interruption }), /^ERR killed/, script)
     assert.equal(textOf('return type(coroutine.running())'), 'nil', script)
   }
 })
 
-test('each endless recursion ends in a stack overflow', () => {
+test('infinite recursion always ends in a stack overflow', () => {
   for (const script of RECURSIONS) assert.match(textOf(script), /stack overflow/, script)
 })
 
-test('an operation on a long string counts steps in proportion', () => {
+test('string operations are charged steps in proportion to length', () => {
   const text = '1'.repeat(2 ** 20)
   const operations = lines`
     a == b
@@ -66,7 +66,7 @@ test('the stack never overflows inside a command', () => {
   }
 })
 
-test('a run can be repeated from the state of the random numbers alone', () => {
+test('a run is reproducible from the PRNG state alone', () => {
   const script = `local seen = {tostring({}), tostring(type), math.random(), collectgarbage('count'), cjson.encode(math.pi)}
     for _, value in pairs({[{}] = 1, [type] = 2, a = 3}) do seen[#seen + 1] = value end
     cjson.encode_number_precision(3)

@@ -9,7 +9,7 @@ const PROGRAM = fileURLToPath(new URL('small-heap.ts', import.meta.url))
 const NO_MEMORY = /^ERR not enough memory/
 
 function checkInSmallHeap(group: string, count: number, expected: RegExp): void {
-  // A node keeps its bytecode too, and V8 then keeps what its compilation cache holds.
+  // A real node also retains bytecode, which makes V8 retain its compilation cache entries.
   const flags = ['--max-old-space-size=128', '--no-flush-bytecode', '--import', 'tsx']
   const { status, stderr, stdout } = spawnSync(process.execPath, [...flags, PROGRAM, group], {
     encoding: 'utf8',
@@ -24,7 +24,7 @@ function checkInSmallHeap(group: string, count: number, expected: RegExp): void 
   )
 }
 
-test('each way to allocate ends in an error at the memory limit', () => {
+test('every kind of allocation fails at the memory limit', () => {
   checkInSmallHeap('bombs', MEMORY_BOMBS.length, NO_MEMORY)
 })
 

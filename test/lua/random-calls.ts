@@ -1,6 +1,6 @@
 /*
- * Random calls: scripts that call the libraries with random patterns, formats, documents and wrong arguments, and that
- * compile damaged programs.
+ * Generates scripts that call the Lua libraries with random patterns, formats, documents and invalid arguments, and
+ * that compile malformed programs.
  */
 import { luaString, SHOW } from '../support/lua-text.ts'
 import type { Prng } from '../support/prng.ts'

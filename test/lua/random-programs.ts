@@ -1,17 +1,17 @@
 /*
- * Random programs: Lua programs that end, and that log what they compute: expressions, loops, closures, varargs,
+ * Generates random, terminating Lua programs that log their results. They cover expressions, loops, closures, varargs,
  * metatables, errors and coroutines.
  *
- * The first letter of a variable says what it holds, so that most operations succeed; now and then an operand is of any
- * type. The programs avoid the known differences of docs/inside/lua.md: the order of keys, `#` with holes, the sign of NaN,
- * and the depth of recursion, which their fuel limits.
+ * A variable's first letter encodes its type, so most operations succeed; occasionally an operand has an arbitrary
+ * type. The programs avoid the known differences listed in docs/inside/lua.md: key order, `#` with holes, the sign of
+ * NaN, and recursion depth (bounded by a fuel counter).
  */
 import { SHOW } from '../support/lua-text.ts'
 import type { Prng } from '../support/prng.ts'
 
 /**
- * In a rule, `$x` is an expansion of x, `@x` a visible variable, and `+x` after `$` a new variable. A new variable becomes
- * visible at `$!`, and `$<` and `$>` enclose a scope. The first two rules of each symbol end the recursion.
+ * In a rule, `$x` expands symbol x, `@x` picks a visible variable, and `$+x` declares a new one. A new variable becomes
+ * visible at `$!`, and `$<` and `$>` delimit a scope. The first two rules of each symbol terminate the recursion.
  */
 const GRAMMAR: Record<string, readonly string[]> = {
   // Numbers
@@ -163,7 +163,7 @@ const GRAMMAR: Record<string, readonly string[]> = {
     'log(pcall(function() $B error($r) end))',
     'log(pcall(function() assert($a, $s) $B end))',
   ],
-  // Statements with coroutines. They are in a part of the programs only, because they change how all is compiled.
+  // Coroutine statements. Only some programs use them, because they change how the whole program is compiled.
   C: [
     'log(coroutine.running() and coroutine.yield($l))',
     'log(coroutine.resume(coroutine.create($F), $l))',

@@ -19,7 +19,7 @@ const skip = !hasRealRedis() && 'SKIPPED: redis-server not found'
 process.env.LC_ALL = 'C'
 
 for (const [kind, generate] of Object.entries({ programs: randomProgram, 'library calls': randomCalls })) {
-  test(`${COUNT} scripts of random ${kind} answer as in redis-server`, { skip }, async (t) => {
+  test(`${COUNT} scripts of random ${kind} return the same replies as in redis-server`, { skip }, async (t) => {
     const server = await startRealRedis()
     t.after(() => server.kill())
     const client = await server.connect()

@@ -54,7 +54,7 @@ seeded('generated code has only the identifiers that the generator made', freshS
 })
 
 seeded(
-  'any text stays data: as a string, as a key, in an error and as the name of a chunk',
+  'script text cannot inject code through strings, keys, errors or chunk names',
   freshSeeds(200),
   (seed) => {
     const text = hostileText(new Prng(seed))
@@ -68,7 +68,7 @@ seeded(
   },
 )
 
-/** Adds all that Lua code can reach from the value, and checks that each is a Lua value. */
+/** Collects everything Lua code can reach from `value`, and checks that each item is a Lua value. */
 function reach(value: unknown, found: Set<Value>): void {
   if (found.has(value as Value)) return
   found.add(value as Value)

@@ -1,13 +1,13 @@
 /*
- * Small heap: a program that runs one group of scripts and prints each reply. memory.test.ts starts it with a small heap, in
- * which V8 ends the process if the engine allocates without charging.
+ * Runs one group of scripts and prints each reply. memory.test.ts launches it with a small heap, so V8 aborts if the
+ * engine allocates memory without accounting for it.
  */
 import { writeSync } from 'node:fs'
 import { MB, textOf } from './engine-alone.ts'
 import { HUGE_SOURCES, MEMORY_BOMBS } from './hostile-scripts.ts'
 
 function report(name: string, script: string, memoryBytesMax = 4 * MB): void {
-  // The name comes first, so that it is the last output if the process ends.
+  // Print the name first, so it is the last output if the process aborts.
   writeSync(1, `${name}\t`)
   writeSync(
     1,

@@ -1,5 +1,5 @@
 /*
- * The commands for operators against real meshes: what they print, what they do, and their exit codes. The documents name
+ * Tests the operator CLI against real meshes: output, effects and exit codes. Also checks that the documentation lists
  * exactly the commands and flags that exist.
  */
 import assert from 'node:assert/strict'
@@ -38,7 +38,7 @@ import {
 
 preferCurrentBuild()
 
-test('status, members, explain and repair show a mesh and mend it', async () => {
+test('status, members, explain and repair inspect and repair a mesh', async () => {
   await using mesh = await startMesh({ placement: 'spread', httpItems: true, repair: false, ...NO_EVICTION })
   const [a, b, c] = mesh.nodes
   await send(
@@ -58,7 +58,7 @@ test('status, members, explain and repair show a mesh and mend it', async () => 
     new RegExp(`primary +string +${term} +${version} `),
   )
 
-  // A write of a minute ago that only one owner has.
+  // A minute-old write that only one owner has.
   await callApi(b, 'POST /internal/set', {
     key: '{--kä}2',
     value: 'v',
@@ -88,7 +88,7 @@ test('status, members, explain and repair show a mesh and mend it', async () => 
   }
 })
 
-test('drain moves the only copies of keys, also from the node that is asked, and spares the last node', async () => {
+test('drain moves unreplicated keys, even off the contacted node, and refuses to drain the last node', async () => {
   await using mesh = await startMesh({ replicationFactor: 1, shutdownTimeout: 0 })
   const [a, b, c] = mesh.nodes
   const keys = await fill(a, 500)
@@ -121,7 +121,7 @@ test('a drained node that keeps running closes the connections of its clients, a
   assert.deepEqual(await Promise.all(probes), [200, 503])
 })
 
-test('a drain shows its progress, and fails if the time for the handover runs out', async () => {
+test('drain shows progress, and fails if the handover times out', async () => {
   await using mesh = await startMesh({ nodes: 3, placement: 'spread', replicationFactor: 2 })
   const [a, b] = mesh.nodes
   await fill(a, 2000)
@@ -135,7 +135,7 @@ test('a drain shows its progress, and fails if the time for the handover runs ou
   assert.equal(code, 1)
 })
 
-test('a drain fails if the node dies during the handover, and the events do not call that a good order', async () => {
+test('drain fails if the node dies during handover, and events do not report a graceful leave', async () => {
   await using mesh = await startMesh({ placement: 'spread', replicationFactor: 1, deadTimeout: 2000 })
   const [a, b] = mesh.nodes
   const eventWith = async (words: RegExp): Promise<string> => {
@@ -156,7 +156,7 @@ test('a drain fails if the node dies during the handover, and the events do not 
   assert.match(event, /node-2 was removed/)
 })
 
-test('status and doctor name the node for which the mesh waits, and forget goes on without it', async () => {
+test('status and doctor name the node the mesh is waiting for, and forget proceeds without it', async () => {
   await using mesh = await startMesh()
   const [a, b, c] = mesh.nodes
   const keys = await fill(a, 100)
@@ -210,7 +210,7 @@ test('a repair is not complete at a node that has not joined its mesh', async (c
 
 test('ping finds the address to which the node is bound, and fails if the node refuses it', async () => {
   await using node = await startNode({ mesh: false, bind: '127.0.0.2', requirepass: 'a-long-password' })
-  // A value that reads `help` asks for no help.
+  // A flag value of `help` does not trigger the help output.
   const words = ['ping', '--bind', '127.0.0.2', '--port', `${node.port}`, '--id', 'help']
   const [refused, accepted] = [
     new Launched(words),
@@ -229,7 +229,7 @@ test('--help after a command shows its usage, and does not run it', async () => 
   }
 })
 
-test('wrong arguments end with 2, and a node that cannot be asked with 3', async () => {
+test('exits with 2 for invalid arguments and 3 if the node cannot be queried', async () => {
   const [httpReadToken, httpAdminToken] = ['a-token-that-only-reads', 'a-token-for-the-admin']
   await using node = await startNode({ httpReadToken, httpAdminToken, mesh: false })
   const reader = { HYPERCACHE_HTTP_READ_TOKEN: httpReadToken }
@@ -253,7 +253,7 @@ test('wrong arguments end with 2, and a node that cannot be asked with 3', async
   }
 })
 
-test('status --watch --json prints a line for each look, and outlives the node', async (context) => {
+test('status --watch --json prints one line per poll, and keeps running after the node stops', async (context) => {
   await using node = await startNode()
   const watch = new Launched(['status', '--watch', '--json', '--url', node.httpUrl])
   context.after(() => watch.kill())
@@ -269,7 +269,7 @@ test('status --watch --json prints a line for each look, and outlives the node',
   assert.ok(!watch.isOver)
 })
 
-test('each command in the documents exists, and the page of the command line has each command and flag', () => {
+test('every documented command exists, and the CLI reference lists every command and flag', () => {
   const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
   const commandsIn = (text: string): string[] =>
     [...text.matchAll(/(?:(?:^ *|`|\$ |npx (?:-y )?)hypercache(?:-mesh)?|main\.js) ([a-z][a-z-]*)\b/gm)].map(

@@ -1,5 +1,5 @@
 /*
- * Each check of `hypercache doctor` is provoked by a real fault. The finding names the node and gives advice.
+ * Triggers each `hypercache doctor` check with a real fault. Each finding must name the node and give advice.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -31,7 +31,7 @@ async function finds(flags: string, code: number, ...wanted: RegExp[]): Promise<
     .text
 }
 
-test('a healthy mesh has no finding; then a wrong clock, lost UDP, another version and a frozen node are found', async (context) => {
+test('reports nothing for a healthy mesh, then detects clock skew, UDP loss, a version mismatch and a frozen node', async (context) => {
   const environment = { NODE_OPTIONS: `--import ${new URL('faulty-machine.mjs', import.meta.url)}` }
   const mesh = await MeshProcesses.start(3, ['--evict-timeout', '600000'], [], environment)
   context.after(() => mesh.kill())
@@ -55,7 +55,7 @@ test('a healthy mesh has no finding; then a wrong clock, lost UDP, another versi
   await finds(first, 1, /warning ports .* HTTP port of node-3 .*the port is open, but no node responds/)
 })
 
-test('weak secrets, other tokens, other settings, closed ports and a cut link are found', async () => {
+test('detects weak secrets, mismatched tokens and settings, closed ports and a broken link', async () => {
   await using mesh = await startMesh({
     nodes: 1,
     meshSecret: SECRET,
@@ -89,7 +89,7 @@ test('weak secrets, other tokens, other settings, closed ports and a cut link ar
   await Promise.all(mesh.nodes.map((node) => node.kill()))
 })
 
-test('a node that cannot join is explained at both ends', async (context) => {
+test('a join failure is diagnosed on both sides', async (context) => {
   await using seed = await startNode({ id: 'seed', meshName: 'ours', meshSecret: SECRET })
   const join = async (flags: string, finding: RegExp): Promise<void> => {
     const port = `--port ${await freePort()}`
@@ -105,7 +105,7 @@ test('a node that cannot join is explained at both ends', async (context) => {
     0,
     /warning secrets .* seed refused messages with a different mesh-secret/,
   )
-  // The name of the mesh goes into the key, so another name would look like another secret.
+  // The key is derived from the mesh name too, so a different name would look like a different secret.
   await join(
     `--seeds ${seed.busAddress} --mesh-name ours --mesh-secret ${SECRET} --key-groups other:`,
     refused,
@@ -113,7 +113,7 @@ test('a node that cannot join is explained at both ends', async (context) => {
   await finds(`--url ${seed.httpUrl}`, 0, /warning settings .* seed refused messages from another mesh/)
 })
 
-test('a node that has left says so, and does not blame the network', async () => {
+test('a node that has left is reported as such, not as a network fault', async () => {
   await using mesh = await startMesh({ nodes: 2 })
   const [, gone] = mesh.nodes
   await callApi(gone, 'POST /cluster/leave', { node: gone.name })
@@ -123,7 +123,7 @@ test('a node that has left says so, and does not blame the network', async () =>
   assert.equal(code, 1)
 })
 
-test('before a start, taken ports, silent seeds and a missing secret are found', async () => {
+test('before startup, detects ports in use, unresponsive seeds and a missing secret', async () => {
   await using node = await startNode()
   const [free, bus] = [await freePort(), node.busAddress.split(':')[1]]
   await finds(`--before-start --port ${free} --seeds ${node.busAddress}`, 0, /^$/)

@@ -1,6 +1,6 @@
 /*
- * Faulty machine: loaded into node processes before their program. After SIGUSR2 the clock is 5 s ahead, no datagram arrives,
- * and the node tells its peers another version.
+ * Fault injection module preloaded into node processes. After SIGUSR2, the clock is 5 s ahead, incoming datagrams are
+ * dropped, and the node reports a different version to its peers.
  */
 import { Socket } from 'node:dgram'
 

@@ -1,6 +1,6 @@
 /*
- * What the overview costs, and how long it takes, in simulated time: watchers share their questions, a slow node delays them
- * once, and requests that make no sense are refused.
+ * Tests the cost and latency of collecting the mesh overview, in simulated time. Watchers share queries, a slow node
+ * delays them only once, and invalid requests are refused.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -40,7 +40,7 @@ function stage() {
   return { world, management, pool, peer: up[2]!, feed, within, states, findings }
 }
 
-test('a thousand watchers share one gathering a second, which leaves nodes idle and ends with the last watcher', (context) => {
+test('1000 watchers share one collection per second, which leaves nodes idle and stops with the last watcher', (context) => {
   const { feed, management, peer, world } = stage()
   const { mock } = context.mock.method(management, 'requestAll')
   let received = 0
@@ -81,7 +81,7 @@ test('a peer refuses unknown and malformed requests', () => {
   }
 })
 
-test('a node of a build without management counts as serving, and the doctor names it', (context) => {
+test('a node whose build lacks management support counts as serving, and doctor reports it', (context) => {
   const { findings, peer, states } = stage()
   const table = peer.mesh.pool.context.verbs
   const handlerOf = table.handlerOf.bind(table)
@@ -93,7 +93,7 @@ test('a node of a build without management counts as serving, and the doctor nam
   assert.deepEqual(peer.mesh.udpProbes.heardSince(Number.NEGATIVE_INFINITY), [])
 })
 
-test('latency covers the last seconds, also after the statistics were reset', () => {
+test('latency covers the last few seconds, even after a stats reset', () => {
   const [buckets, latency] = [new LatencyBuckets(3), new RecentLatency()]
   const p99At = (seconds: number) => Math.floor(latency.read(buckets, seconds * 1000)?.p99Ms ?? -1)
   buckets.add(0, 100, 8000)

@@ -1,11 +1,13 @@
-/* The commands that follow long work, against a list of overviews. */
+/*
+ * Tests the CLI commands that track long-running operations, using a scripted sequence of overviews.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { MOVING } from '../../src/mesh/management/verdict.ts'
 import type { Invocation } from '../../src/process/operator/invocation.ts'
 import { changeFactor } from '../../src/process/operator/long-work.ts'
 
-test('a change of the replication factor is done only when all nodes have said so, and all keys are served', async () => {
+test('a replication factor change completes only when all nodes report it done and all keys are served', async () => {
   const serving = { state: 'serving', figures: { slotsImporting: 0 } }
   const done = { replicationFactor: 2, state: 'degraded', summary: 'Done.', troubles: [], nodes: [serving] }
   const overviews = [

@@ -49,7 +49,7 @@ test('each route has a description with valid schemas, and each description has 
   }
 })
 
-test('each operation of the document answers as described', async () => {
+test('every documented operation responds as described', async () => {
   await using mesh = await startMesh({ httpItems: true })
   const [node, other] = mesh.nodes
   const operations = operationsOf(await documentOf(node))
@@ -99,7 +99,7 @@ test('each operation of the document answers as described', async () => {
   assert.deepEqual([...succeeded].sort(), [...operations.keys()].sort())
 })
 
-test('each operation refuses the tokens below the described one, and changes of the mesh need the admin token', async () => {
+test('every operation rejects less privileged tokens than documented, and mesh changes need the admin token', async () => {
   const tokens = ['wrong', 'metrics', 'read', 'write', 'admin'].map((level) => `the-token-for-${level}`)
   await using node = await startNode({
     httpMetricsToken: tokens[1]!,

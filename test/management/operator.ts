@@ -1,6 +1,6 @@
 /*
- * Operator: asks nodes as an operator does, over HTTP and with the commands of `hypercache`. Every HTTP response must fit the
- * OpenAPI document of the node, and may have no field that the document lacks.
+ * Helpers that query nodes as an operator would, over HTTP and with the `hypercache` CLI. Every HTTP response is
+ * validated against the node's OpenAPI document and must not contain undocumented fields.
  */
 import assert from 'node:assert/strict'
 import { Ajv2020 } from 'ajv/dist/2020.js'
@@ -20,7 +20,7 @@ export const PATIENCE_MS = 60_000
 /** A dead node stays a member for the rest of a test. */
 export const NO_EVICTION = { evictTimeout: 600_000 }
 export const ajv = new Ajv2020()
-/** The operations that have answered with success, as `GET /path`. */
+/** Operations that have returned success, as `GET /path`. */
 export const succeeded = new Set<string>()
 let document: Checked
 
@@ -31,7 +31,7 @@ export async function documentOf({ httpUrl }: Target): Promise<Checked> {
   return document
 }
 
-/** `request`: method and path. Of a stream, the body is the text of its first event. */
+/** `request` is a method and path. For an event stream, the returned body is the text of the first event. */
 export async function callApi(
   node: Target,
   request: string,
@@ -78,7 +78,7 @@ export async function get(node: Target, path: string): Promise<Checked> {
   return body
 }
 
-/** The first events of a stream, which is then closed. */
+/** Reads at least `count` events from a stream, then closes it. */
 export async function eventsOf(response: Response, count: number): Promise<string[]> {
   let text = ''
   for await (const chunk of response.body!) {
@@ -92,7 +92,7 @@ export async function eventsOf(response: Response, count: number): Promise<strin
   assert.fail(`the stream has ended: ${text}`)
 }
 
-/** Repeats the question until the answer is the wanted one. */
+/** Polls `query` until its result satisfies `isWanted`. */
 export async function until<Value>(
   question: () => Promise<Value>,
   isWanted: (value: Value) => boolean,
@@ -112,7 +112,10 @@ export function overviewWhen(node: Target, isWanted: (overview: Overview) => boo
   return until(() => get(node, '/cluster/overview'), isWanted)
 }
 
-/** All nodes serve and have their share. The verdict may be yellow all the same, for example with too few copies. */
+/**
+ * Waits until all nodes are serving and have imported their slots. Health may still be degraded, for example with too
+ * few copies.
+ */
 export function settled(node: Target, count: number): Promise<Overview> {
   return overviewWhen(
     node,
@@ -155,7 +158,10 @@ export async function fill(
   return keys
 }
 
-/** Starts a node that founds a mesh of the same name and takes a write. Returns when `mesh`, which has keys, has met it. */
+/**
+ * Starts a node that bootstraps a second mesh with the same name and accepts a write. Returns once it and the given
+ * mesh, which must have keys, have detected each other.
+ */
 export async function secondMesh({ name, nodes: [first] }: EmbeddedMesh): Promise<EmbeddedNode> {
   const stranger = await startNode({ mesh: true, meshName: name, id: 'stranger' })
   await fill(stranger, 1, 'strange:')

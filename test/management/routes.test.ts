@@ -1,5 +1,6 @@
 /*
- * The management routes tell the truth about real meshes, and their commands have the promised effect.
+ * Checks that the management routes report the state of real meshes accurately and that their actions work as
+ * documented.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -29,7 +30,7 @@ async function pagesOf(node: EmbeddedNode, query: string): Promise<string[][]> {
   return pages
 }
 
-test('a mesh is ok as soon as all its nodes serve, before gossip has spread that they are ready', async () => {
+test('a mesh is ok as soon as all nodes are serving, before gossip has propagated their readiness', async () => {
   for (let run = 0; run < 10; run++) {
     await using mesh = await startMesh()
     const overviews = await Promise.all(mesh.nodes.map((node) => get(node, '/cluster/overview')))
@@ -58,7 +59,7 @@ test('one node reports for a whole mesh', async (context) => {
     assert.equal(nodes[3]!.figures!.maxBytes, 64 * 2 ** 20)
   })
 
-  await context.test('the stream goes on sending overviews', async () => {
+  await context.test('the stream keeps sending overviews', async () => {
     const events = await eventsOf(await fetch(`${a.httpUrl}/cluster/events`), 2)
     const [first, second] = events.map((event) =>
       JSON.parse(/^event: overview\ndata: (.*)$/m.exec(event)![1]!),
@@ -162,7 +163,7 @@ test('a node joins, rebalancing is paused and resumed, and of two nodes only one
   await overviewWhen(gone, ({ nodes }) => nodes.find(({ isSelf }) => isSelf)!.state === 'left')
 })
 
-test('pages list each key once, and limit their work and the length of keys', async () => {
+test('pagination lists each key once, and bounds the work per page and the key length', async () => {
   await using node = await startNode({ mesh: false })
   const [spread, crowded] = [await fill(node, 3000), await fill(node, 9000, '{one}')]
   const pages = await pagesOf(node, 'limit=1000')
@@ -176,7 +177,7 @@ test('pages list each key once, and limit their work and the length of keys', as
   assert.ok(searched.length >= 3, 'a search without matches also ends its page')
 })
 
-test('wrong requests get a clear error, and change nothing', async () => {
+test('invalid requests get a clear error and change nothing', async () => {
   await using node = await startNode({ mesh: false, id: 'only' })
   const cases: [request: string, body: unknown, status: number, error: RegExp][] = [
     ['GET /internal/keys?limit=1001', undefined, 400, /limit must be at most 1000/],
@@ -210,7 +211,7 @@ test('wrong requests get a clear error, and change nothing', async () => {
   assert.equal((await get(node, '/cluster/overview')).state, 'ok')
 })
 
-test('a node in a long script is slow from both sides, and does not blame its peer', async () => {
+test('both nodes report the one running a long script as slow, not its peer', async () => {
   await using mesh = await startMesh({ nodes: 2, placement: 'spread', busyReplyThreshold: 100 })
   const [a, b] = mesh.nodes
   const killed = assert.rejects(send(b, ['EVAL', 'while true do end', '0']), /killed/)

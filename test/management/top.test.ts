@@ -1,4 +1,6 @@
-/* The reports about the use of a real mesh: the hot keys, the large keys, the memory of each prefix, and the last hour. */
+/*
+ * Tests usage reports on a real mesh: hot keys, large keys, memory per prefix, and the last hour's history.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { startMesh, startNode } from '../../src/index.ts'
@@ -8,7 +10,7 @@ import { type Checked, fill, get, hypercache, send, until } from './operator.ts'
 
 const isComplete = ({ keyCount, keysVisited }: Top): boolean => keysVisited === keyCount
 
-test('a prefix ends at the first colon, or at the second one if no id lies between them', () => {
+test('a prefix ends at the first colon, or at the second if the segment between them is not an id', () => {
   const names = ['plain', 'user:42:cart', 'bull:mail:7', 'a:b:c:d', 'v2:x', `${'x'.repeat(64)}:y`]
   assert.deepEqual(
     names.map((name) => prefixOf(Buffer.from(`..${name}:`), 2, 2 + name.length)),
@@ -45,7 +47,7 @@ for (const placement of ['together', 'spread'] as const)
     )
   })
 
-test('keys with a prefix above the limit are counted together', async () => {
+test('prefixes beyond the limit are aggregated', async () => {
   await using node = await startNode()
   await send(node, ...Array.from({ length: PREFIXES_MAX + 50 }, (_, i) => ['SET', `${i}:k`, 'v']))
   const { largest, prefixes } = await until<Top>(() => get(node, '/cluster/top'), isComplete)

@@ -1,4 +1,6 @@
-/* Alert rules: the rules of examples/monitoring/alerts.yml, for their test and for the page about monitoring. */
+/*
+ * Loads the alert rules in examples/monitoring/alerts.yml, for their test and for the monitoring page.
+ */
 import { parse } from 'yaml'
 import { readText } from '../tidy/source.ts'
 

@@ -1,5 +1,6 @@
 /*
- * Metrics page: creates docs/metrics.md from the tables; a test compares it with the file.
+ * Generates the monitoring documentation page from the metric definitions. A test compares the output with the
+ * checked-in file.
  */
 import { meshMetrics } from '../../src/metrics/mesh-metrics.ts'
 import { METRIC_PREFIX, type Metric } from '../../src/metrics/metric.ts'

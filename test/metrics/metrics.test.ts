@@ -1,4 +1,6 @@
-/* Metrics: the content of a scrape, its permissions, and that tables, page and nodes agree. */
+/*
+ * Tests scrape contents and permissions, and checks that metric definitions, documentation and running nodes agree.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import test from 'node:test'
@@ -18,7 +20,7 @@ test('docs/run/monitoring.md matches the tables (UPDATE_DOCS=1 writes it)', () =
   assert.equal(readFileSync(PAGE, 'utf8'), metricsPage())
 })
 
-test('names follow the conventions of Prometheus, and each appears once', () => {
+test('metric names are unique and follow Prometheus conventions', () => {
   const rows = [...nodeMetrics, ...diskMetrics, ...meshMetrics]
   for (const { help, kind, name } of rows) {
     assert.match(name, /^[a-z]+(?:_[a-z]+)*$/)
@@ -64,7 +66,7 @@ test('a node has fewer than two thousand series even after every command was cal
     assert.ok(samples.size < SERIES_MAX, `${samples.size} series`)
   }))
 
-test('every metric of a mesh has a sample, and shows the figure of MESH INFO', async () => {
+test('every mesh metric has a sample that matches MESH INFO', async () => {
   const mesh = await MeshProcesses.start(3)
   try {
     const client = await mesh.at(0).connect()
@@ -73,7 +75,7 @@ test('every metric of a mesh has a sample, and shows the figure of MESH INFO', a
     const samples = await samplesOf(`http://127.0.0.1:${mesh.at(0).port + 2000}/metrics`)
     const sampled = new Set([...samples.keys()].map((series) => series.split('{')[0]))
     const withoutSample = meshMetrics.map(({ name }) => name).filter((name) => !sampled.has(name))
-    // No owner is away, so there are no hints.
+    // No owner is down, so there are no hints.
     assert.deepEqual(withoutSample, ['hints', 'hint_bytes'])
     assert.equal(samples.get('nodes{state="known"}'), 3)
     assert.equal(samples.get('replication_factor'), Number(figures.get('mesh_replication_factor')))

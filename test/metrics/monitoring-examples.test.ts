@@ -1,4 +1,6 @@
-/* The dashboard and the alert rules in examples/monitoring/, held against the scrape of a real node and checked by promtool. */
+/*
+ * Validates the dashboard and alert rules in examples/monitoring/ against a real node's scrape and with promtool.
+ */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -29,7 +31,7 @@ const queries = dashboard.panels.flatMap(({ targets }) => targets ?? [])
 const TARGET = 'job="hypercache",instance="node"'
 const series = [`up{${TARGET}}`, ...(await scrapeAfterTrouble())]
 
-/** An error has a series only after it has happened. */
+/** An error's series exists only after that error has occurred. */
 async function scrapeAfterTrouble(): Promise<string[]> {
   // The first node must be the primary. A request for a key of the killed node would wait, and then get another error.
   const { ca, cert, key } = new CertificateFiles(new Authority())
@@ -97,7 +99,7 @@ test('every metric, label and label value in the dashboard and the alerts is in 
   assert.deepEqual(unknownIn(wrong), ['state=b', 'hypercache_c', 'a', 'd'])
 })
 
-test('every alert has a page and a unit test', () => {
+test('every alert has a runbook and a unit test', () => {
   const unitTests = readText('examples/monitoring/alerts.test.yml')
   for (const { alert, annotations } of ALERTS) {
     assert.ok(existsSync(join(ROOT, annotations.runbook)), alert)
@@ -105,7 +107,7 @@ test('every alert has a page and a unit test', () => {
   }
 })
 
-test('promtool accepts the configuration, and each alert fires in trouble and not before', { skip }, () => {
+test('promtool accepts the configuration, and each alert fires on its fault and not before', { skip }, () => {
   promtool('check', 'config', 'prometheus.yml')
   promtool('test', 'rules', 'alerts.test.yml')
 })

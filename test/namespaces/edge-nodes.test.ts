@@ -1,6 +1,6 @@
 /*
- * Three data nodes, and four nodes without data behind NAT routers that pass only outgoing TCP. The four have the same private
- * address and the same name. FROZEN_S=60 keeps them frozen for that long. The times for docs/run/edge-nodes.md are printed.
+ * Runs three data nodes, and four edge nodes behind NAT routers that allow only outbound TCP. The edge nodes share one
+ * private address and name. FROZEN_S=60 freezes them for 60 s. Prints the timings quoted in docs/run/edge-nodes.md.
  */
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
@@ -48,21 +48,21 @@ test('edge nodes behind NAT, without UDP', { timeout: 300_000 }, async (context)
       }
       await untilFigure(mesh, 'mesh_edge_nodes', EDGES)
     })
-    await context.test('they serve keys, scans, transactions, scripts, blocking and messages', () =>
+    await context.test('edge nodes serve keys, scans, transactions, scripts, blocking commands and pub/sub', () =>
       serve(mesh.at(DATA), mesh.at(DATA + 1)),
     )
-    await context.test('data nodes name no edge node to their clients', async () => {
+    await context.test('data nodes do not advertise edge nodes to clients', async () => {
       const client = await mesh.at(0).connect()
       for (const line of ['CLUSTER NODES', 'CLUSTER SLOTS', 'CLUSTER SHARDS', 'MESH MEMBERS']) {
         const hosts = new Set((await call(client, line)).match(/\d+\.\d+\.\d+\.\d+/g))
         assert.deepEqual(hosts, new Set(mesh.members.slice(0, DATA).map(({ host }) => host)), line)
       }
     })
-    await context.test('a read outlasts the loss of all NAT mappings', async (own) => {
+    await context.test('a read survives the loss of all NAT mappings', async (own) => {
       assert.ok(network.dropMappings(DATA) >= DATA)
       assert.equal(await timed(own, 'read', await mesh.at(DATA).connect(), 'GET joined'), `"${EDGES}"`)
     })
-    await context.test('thawed nodes answer with the latest value, and drop abandoned writes', (own) =>
+    await context.test('resumed nodes return the latest value and drop abandoned writes', (own) =>
       freeze(own, mesh, network),
     )
     await context.test('stopped and killed edge nodes are forgotten, and no member was removed', async () => {

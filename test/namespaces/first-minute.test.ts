@@ -1,6 +1,7 @@
 /*
- * The first minute of a stranger: an empty folder with the packed file, on a machine without a network, and only install.md. The
- * value is read through redis-cli, curl, ioredis, @upstash/redis, our SDK and the web page.
+ * Simulates a new user's first minute: an offline machine, a directory containing only the package tarball, and
+ * install.md as the only guide. The value is read through redis-cli, curl, ioredis, @upstash/redis, our SDK and the web
+ * UI.
  */
 import assert from 'node:assert/strict'
 import { copyFileSync, mkdtempSync, readFileSync } from 'node:fs'
@@ -16,7 +17,7 @@ import { blocksOf, PageRunner, ROOT } from './page-runner.ts'
 const MINUTE_MS = 60_000
 const READERS = ['redis-cli', 'curl', 'ioredis.get', 'upstash.get', 'cache.get']
 
-/** The clients of other makers come from this repository, because the machine has no network. */
+/** Third-party clients are taken from this repository, because the machine is offline. */
 function withLocalPackages(text: string): string {
   return text.replace(
     /(?<=^npm install .*) ([@\w]\S*)/gm,
@@ -24,7 +25,7 @@ function withLocalPackages(text: string): string {
   )
 }
 
-test('from npx of the packed file to a value in each client takes less than a minute', async (context) => {
+test('it takes under a minute from running the tarball with npx to reading a value in each client', async (context) => {
   if (!hasRealRedis()) return context.skip('SKIPPED: redis-cli is not installed')
   const network = namespacesFor(context, 1)
   if (network === undefined) return

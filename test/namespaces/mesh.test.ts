@@ -60,7 +60,7 @@ class Scene {
     this.workload = new Workload(new Ledger(new Prng(this.seed), KEYS), mesh.members, RATE)
   }
 
-  /** Starts and ends a fault; then all nodes are one mesh again, and every acknowledged write is at every node. */
+  /** Injects and heals a fault, then checks that the mesh has re-formed and every node serves every acknowledged write. */
   async trouble(begin: () => void, whileItLasts: () => Promise<void>): Promise<void> {
     this.workload.start()
     begin()
@@ -96,7 +96,7 @@ test('five nodes in separate network namespaces', { timeout: 300_000 }, async (c
 async function troubles(context: TestContext, scene: Scene): Promise<void> {
   const { mesh, network, workload } = scene
 
-  await context.test('ten percent loss buries nobody and fails less than two percent', async () => {
+  await context.test('10% packet loss evicts no node and fails under 2% of requests', async () => {
     await scene.trouble(
       () => network.lose(0.1),
       () => pause(LOSS_MS),
@@ -111,14 +111,14 @@ async function troubles(context: TestContext, scene: Scene): Promise<void> {
     assert.ok(failedShare < FAILED_SHARE_MAX, summary)
   })
 
-  await context.test('one node that no longer hears another loses nothing', () =>
+  await context.test('a one-way link failure loses no writes', () =>
     scene.trouble(
       () => network.deafen(0, 1),
       () => pause(CUT_MS),
     ),
   )
 
-  await context.test('of two sides the smaller refuses, and nothing is lost', () =>
+  await context.test('the minority side of a partition refuses requests, and no writes are lost', () =>
     scene.trouble(
       () => network.part([0, 1, 2], [3, 4]),
       async () => {
@@ -128,7 +128,7 @@ async function troubles(context: TestContext, scene: Scene): Promise<void> {
     ),
   )
 
-  await context.test('two sides that hear each other through one node only lose nothing', () =>
+  await context.test('a partition bridged by a single node loses no writes', () =>
     scene.trouble(
       () => network.part([0, 1], [3, 4]),
       () => pause(CUT_MS),

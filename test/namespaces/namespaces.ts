@@ -1,9 +1,9 @@
 /*
- * Namespaces: a separate network for each node of a mesh: namespaces, each with an address, connected by a bridge in
- * another namespace; the test has its own link to that bridge. iptables drops packets and cuts links.
+ * Gives each mesh node its own network namespace and address. A bridge in a separate namespace connects them, and the
+ * test has its own link to that bridge. iptables drops packets and cuts links.
  *
- * The kernel drops the packets, so the result does not depend on our own fault injection; the link of the test is
- * never affected. Everything is removed with the namespaces. Needs root, iproute2 and iptables.
+ * Because the kernel drops the packets, results do not depend on our own fault injection. Packet loss and cuts never
+ * affect the test's link. Deleting the namespaces cleans up everything. Requires root, iproute2 and iptables.
  */
 import { execFileSync } from 'node:child_process'
 import { networkInterfaces } from 'node:os'
@@ -14,7 +14,7 @@ import type { Place } from '../support/mesh-processes.ts'
 export const TEST_NETWORKS = '198.18.'
 const OBSERVER = 254
 const PREFIX_BITS = 24
-/** The network behind each NAT router: all have the same addresses, as the sandboxes of a serverless platform do. */
+/** The private network behind each NAT router. All use the same addresses, like the sandboxes of a serverless platform. */
 const [GATEWAY, PRIVATE_HOST] = ['10.99.0.1', '10.99.0.2']
 const PREROUTING = ['iptables', '-t', 'nat', '-A', 'PREROUTING']
 
@@ -30,7 +30,10 @@ function attempt(command: string, ...words: readonly string[]): void {
   }
 }
 
-/** Test files run concurrently. The search starts at the pid, so that two which start at the same moment differ too. */
+/**
+ * Test files run concurrently. Start the search at the PID, so files that start simultaneously also pick different
+ * subnets.
+ */
 function unusedSubnet(): string {
   const interfaces = Object.values(networkInterfaces()).flat()
   for (let offset = 0; offset < 256; offset++) {
@@ -42,12 +45,12 @@ function unusedSubnet(): string {
 
 export class Namespaces {
   readonly #count: number
-  /** Names of interfaces have 15 letters at most. */
+  /** Interface names are limited to 15 characters. */
   readonly #prefix: string
   readonly #subnet: string
   readonly #private: string[] = []
 
-  /** Throws if this machine does not allow it; everything created until then is removed. */
+  /** Throws, after cleaning up, if namespaces cannot be created on this machine. */
   constructor(count: number) {
     this.#count = count
     this.#prefix = `hc${process.pid.toString(36)}`
@@ -69,7 +72,7 @@ export class Namespaces {
     }
   }
 
-  /** Drops this share of the packets that each node gets from others. */
+  /** Drops this fraction of the packets that each node receives from other nodes. */
   lose(share: number): void {
     for (let index = 0; index < this.#count; index++) {
       const chance = ['-m', 'statistic', '--mode', 'random', '--probability', String(share)]
@@ -77,18 +80,18 @@ export class Namespaces {
     }
   }
 
-  /** Node `to` no longer receives packets of node `from`. */
+  /** Drops packets from node `from` to node `to`. */
   deafen(to: number, from: number): void {
     this.#drop(to, '-s', this.#address(from))
   }
 
-  /** Neither node receives packets of the other. */
+  /** Drops packets between two nodes in both directions. */
   cut(a: number, b: number): void {
     this.deafen(a, b)
     this.deafen(b, a)
   }
 
-  /** No node of one side receives packets of the other. */
+  /** Drops all packets between the two sides. */
   part(one: readonly number[], other: readonly number[]): void {
     for (const a of one) for (const b of other) this.cut(a, b)
   }
@@ -103,7 +106,10 @@ export class Namespaces {
     this.#in(index, 'iptables', '-t', 'nat', '-A', 'POSTROUTING', '-j', 'MASQUERADE')
   }
 
-  /** Makes machine `index` a NAT router that passes only outgoing TCP, and connections of the test. Returns the place behind it. */
+  /**
+   * Turns machine `index` into a NAT router that passes only outgoing TCP and the test's connections. Returns the host
+   * behind it.
+   */
   behindNat(index: number): Place {
     const inner = `${this.#name(index)}p`
     run('ip', 'netns', 'add', inner)
@@ -123,7 +129,10 @@ export class Namespaces {
     }
   }
 
-  /** Router `index` silently drops all further packets of the present outgoing connections. Returns how many those are. */
+  /**
+   * Makes router `index` silently drop all further packets of its current outgoing connections. Returns the number of
+   * connections.
+   */
   dropMappings(index: number): number {
     const outgoing = ['state', 'established', 'dst', `${this.#subnet}.0/${PREFIX_BITS}`]
     const lines = run('ip', 'netns', 'exec', `${this.#name(index)}p`, 'ss', '-Htn', ...outgoing)
@@ -186,14 +195,14 @@ export class Namespaces {
       this.#plug(`${name}s`, ['netns', name])
       this.#raise(['-n', name], 'eth0', this.#address(index))
       run('ip', '-n', name, 'link', 'set', 'lo', 'up')
-      // Fails at once if there is no such table.
+      // Fail early if the iptables filter table is unavailable.
       this.#in(index, 'iptables', '-F', 'INPUT')
     }
     this.#plug(`${this.#prefix}s`, [])
     this.#raise([], `${this.#prefix}o`, this.observer)
   }
 
-  /** A link from the bridge to `eth0` of that namespace, or to an interface of this machine. */
+  /** Creates a veth pair from the bridge to `eth0` in the given namespace, or to an interface on the host. */
   #plug(bridgeEnd: string, inside: readonly string[]): void {
     const farEnd = inside.length === 0 ? `${this.#prefix}o` : 'eth0'
     const far = ['peer', 'name', farEnd, ...inside]
@@ -207,7 +216,7 @@ export class Namespaces {
   }
 }
 
-/** Undefined if namespaces cannot be created: then the test is skipped with a message. */
+/** Skips the test with a message and returns undefined if namespaces cannot be created. */
 export function namespacesFor(context: TestContext, count: number): Namespaces | undefined {
   try {
     return new Namespaces(count)

@@ -15,7 +15,7 @@ const FIRST_PORT = 7001
 const KEYS = 100
 const PASSWORD = 'of the test behind NAT'
 
-test('cluster clients and clients that are handed over find nodes behind mapped ports', {
+test('cluster clients and handed-off clients find nodes behind mapped ports', {
   timeout: 120_000,
 }, async (context) => {
   const namespaces = namespacesFor(context, NODES + 1)

@@ -1,16 +1,17 @@
 /*
- * Page runner [Adapter, tests only]: runs the blocks of a document in the order in which they are written, each on its machine.
+ * Runs the code blocks of a documentation page in order, each on its designated machine.
  *
- *   ```sh                 commands that have to end well. Nodes, subscribers and the like go on running until the page ends
- *   ```console            `$ command`, then the output it must have; `...` stands for any text, alone in a line for any lines
- *   ```ts, ```js          a program; each line that prints says behind `//` what it prints
+ *   ```sh                 commands that must succeed; nodes, subscribers, etc. run until the page ends
+ *   ```console            `$ command`, then its expected output; `...` matches any text, or any number of
+ *                         lines if it is on a line by itself
+ *   ```ts, ```js          a program; each line that prints gives its expected output in a trailing `//` comment
  *   ```conf               a file, named in its first line: `# cache.conf`
- *   ```sh 10.0.0.2        the same on the machine with that address: each machine is a network namespace of its own
- *   ```sh everywhere      on all three such machines at the same time
- *   ```sh not-run REASON  not run; REASONS lists what may stand there
+ *   ```sh 10.0.0.2        runs on the machine (network namespace) with that address
+ *   ```sh everywhere      runs on all three machines concurrently
+ *   ```sh not-run REASON  skipped; REASONS lists the allowed values
  *
- * Commands run in a copy of the source tree, as after `npm ci`. What nodes report of themselves changes while they work, so
- * such a command is repeated until its output is the one on the page.
+ * Commands run in a copy of the source tree, as it is after `npm ci`. Commands that report node state, which changes
+ * over time, are retried until their output matches the page.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -32,7 +33,7 @@ const COPIED = [
   'tsconfig.build.json',
 ]
 const DEADLINE_MS = 120_000
-/** Each try starts a process, so the pause doubles. */
+/** Each attempt spawns a process, so back off exponentially. */
 const AGAIN_MS_MIN = 250
 const AGAIN_MS_MAX = 2000
 const PROGRAMS: Readonly<Record<string, string>> = {
@@ -40,10 +41,10 @@ const PROGRAMS: Readonly<Record<string, string>> = {
   js: 'node program.mjs',
 }
 
-/** Packages are there already, and measurements take minutes. */
+/** Packages are already installed, and benchmarks take minutes. */
 const PASSED_OVER = /^npm (?:ci|run (?:bench|kpi|soak|sim))\b/
 const NODE_READY = /ready to accept connections/
-/** Commands that go on running, and what they say once the next command may follow. */
+/** Long-running commands, and the output that signals that the next command can start. */
 const LASTING: readonly (readonly [command: RegExp, ready: RegExp])[] = [
   [/^npm start\b|^npx .*\.tgz$|main\.js mesh\b/, /the mesh is ready: \d+ nodes/],
   [/\bmain\.js start\b/, NODE_READY],
@@ -51,7 +52,7 @@ const LASTING: readonly (readonly [command: RegExp, ready: RegExp])[] = [
 ]
 const CHANGES_BY_ITSELF = /\b(?:mesh|cluster|info|dbsize|get|set|readyz|status|explain|doctor)\b/i
 
-/** Why a block may stay unrun, as written on the page. */
+/** Allowed reasons for skipping a block, keyed by the tag used on the page. */
 export const REASONS: Readonly<Record<string, string>> = {
   docker: 'containers need a docker daemon',
   collector: 'needs the OpenTelemetry SDK and a collector',
@@ -103,11 +104,11 @@ class Terminal {
       command.replace(/^hypercache /, 'node dist/src/main.js '),
     ])
     const inherited = Object.entries(process.env).filter(([name]) => !/^(?:HYPERCACHE|npm)_/.test(name))
-    // The machines share one folder, but no disk.
+    // The machines share a working directory, so give each its own data directory.
     inherited.push(['HYPERCACHE_APPENDDIRNAME', place.host])
-    // redis-cli then prints what people see in a terminal.
+    // Makes redis-cli format its output as it would on a terminal.
     const env = { ...Object.fromEntries(inherited), FAKETTY: '1' }
-    // A group of its own: Ctrl-C reaches all that runs in a terminal.
+    // Use a separate process group, so Ctrl-C reaches every process, as in a real terminal.
     this.#child = spawn(program, argv, {
       cwd: directory,
       env,
@@ -119,7 +120,7 @@ class Terminal {
     this.exited = new Promise((resolve) => this.#child.once('close', resolve))
   }
 
-  /** INFO and its like end their lines as the protocol does. */
+  /** Strips carriage returns, since INFO and similar commands end lines with CRLF. */
   #hear(chunk: Buffer): void {
     this.output += chunk.toString('utf8').replaceAll('\r', '')
   }
@@ -135,7 +136,7 @@ class Terminal {
     try {
       process.kill(-this.#child.pid!, signal)
     } catch {
-      // It has ended by itself.
+      // Already exited.
     }
   }
 }
@@ -147,7 +148,7 @@ export class PageRunner {
   readonly #machines: readonly Place[]
   readonly #lasting: Terminal[] = []
 
-  /** `machines`: 10.0.0.1 and so on of the pages. `own`: where everything else runs. */
+  /** `machines` stand in for 10.0.0.1, 10.0.0.2, etc. on the pages. Everything else runs on `defaultMachine`. */
   constructor(directory: string, own: Place, machines: readonly Place[]) {
     this.#directory = directory
     this.#own = own
@@ -176,7 +177,10 @@ export class PageRunner {
     }
   }
 
-  /** Nodes on adjacent lines start together, each in a terminal of its own: none is ready before a majority of its seeds runs. */
+  /**
+   * Nodes on adjacent lines start concurrently in separate terminals, because none becomes ready until a majority of
+   * its seeds is running.
+   */
   async #runLines(place: Place, lines: readonly string[]): Promise<void> {
     const starting: Promise<void>[] = []
     for (const line of lines) {
@@ -189,7 +193,7 @@ export class PageRunner {
     await Promise.all(starting)
   }
 
-  /** Three nodes for pages that start none. */
+  /** Starts three nodes for pages that do not start their own. */
   start(): Promise<void> {
     return this.#runCommand(this.#own, 'npm start -- --enable-debug-command local')
   }
@@ -238,7 +242,7 @@ export class PageRunner {
     }
   }
 
-  /** `output`: undefined if the page does not show it. */
+  /** `output` is the expected output, or undefined if the page does not show it. */
   async #runCommand(place: Place, command: string, output?: string): Promise<void> {
     if (PASSED_OVER.test(command)) return
     this.commandsRun++
@@ -267,7 +271,7 @@ export class PageRunner {
   }
 }
 
-/** Without comments. A backslash at the end of a line joins it with the next one. */
+/** Splits a block into commands, stripping comments and joining backslash-continued lines. */
 function commandsOf(text: string): string[] {
   const lines = text.replace(/\\\n\s*/g, '').split('\n')
   return lines.map((line) => line.replace(/(?:^|\s+)#(?:\s.*)?$/, '').trim()).filter((line) => line !== '')

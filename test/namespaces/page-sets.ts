@@ -1,6 +1,7 @@
 /*
- * Runs every command and program of a set of documentation pages, in network namespaces. The pages are split over several test
- * files, because together they exceed the time limit of one job on a slow machine. HYPERCACHE_PAGES=trouble/slow,nodes selects pages.
+ * Runs every command and program in a set of documentation pages, inside network namespaces. The pages are split across
+ * several test files, because together they exceed one job's time limit on a slow machine.
+ * HYPERCACHE_PAGES=trouble/slow,nodes selects pages.
  */
 import type { TestContext } from 'node:test'
 import type { Place } from '../support/mesh-processes.ts'
@@ -19,9 +20,9 @@ export const PAGE_SETS = {
 }
 const WANTED = (process.env.HYPERCACHE_PAGES ?? '').split(',')
 
-/** Pages without a node of their own ask the three nodes that `npm start` runs. */
+/** Matches pages that start their own nodes. Other pages share the three nodes from `npm start`. */
 const START = /^(?:\$ )?(?:npm start|.*main\.js (?:start|mesh))\b/m
-/** After a fault another node may be the primary, or still be on its way back. So the next page gets a new mesh. */
+/** After a fault, the primary may have changed or a node may still be rejoining, so the next page gets a new mesh. */
 const FAULT = /^\$ .* mesh chaos /m
 
 export async function runPages(context: TestContext, files: readonly string[]): Promise<void> {

@@ -8,7 +8,7 @@ import { PAGE_SET_TIMEOUT_MS, PAGE_SETS, runPages } from './page-sets.ts'
 const PAGES = Object.values(PAGE_SETS).flat()
 const NOT_RUN_MAX = 6
 
-test('few blocks are not run, and each says why', () => {
+test('few code blocks are skipped, and each gives a reason', () => {
   const skipped = PAGES.flatMap((file) => blocksOf(readText(file))).filter(
     ({ notes }) => notes[0] === 'not-run',
   )

@@ -1,6 +1,7 @@
 /*
- * Restarts of real processes on three machines, configured as in the documents: no `id`, and the default ports. Each of them has
- * once lost confirmed writes, or ended in an outage that no tool explained. `--thorough` repeats each 20 times.
+ * Regression tests for restarts of real processes on three hosts, configured as in the docs: no `id`, and default
+ * ports. Each scenario once lost acknowledged writes or caused an outage that no tool could diagnose. `--thorough`
+ * repeats each 20 times.
  */
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
@@ -68,7 +69,7 @@ class Machines {
     return (await fetch(`http://${this.nodes[index]!.host}:8379/readyz`)).status === 200
   }
 
-  /** All three are ready, in one mesh. */
+  /** Waits until all three nodes are ready and in the same mesh. */
   async whole(deadlineMs = 60_000): Promise<void> {
     const isWhole = async (index: number): Promise<boolean> => {
       const client = await this.nodes[index]!.connect()
@@ -106,7 +107,7 @@ async function inRounds(
 }
 
 test(
-  'the first seed that restarts out of reach of the others answers no key, and loses none',
+  'the first seed serves no keys and loses none if it restarts while partitioned',
   OPTIONS,
   (context) =>
     inRounds(
@@ -131,7 +132,7 @@ test(
     ),
 )
 
-test('a node without seeds that restarts joins its mesh before it answers', OPTIONS, (context) =>
+test('a restarted node without seeds rejoins its mesh before serving', OPTIONS, (context) =>
   inRounds(
     context,
     (index) => (index === 0 ? [] : [0]),
@@ -147,7 +148,7 @@ test('a node without seeds that restarts joins its mesh before it answers', OPTI
 )
 
 test(
-  'when two of three nodes restart at once, the mesh heals by itself with the keys of the third',
+  "when two of three nodes restart simultaneously, the mesh recovers automatically from the third node's data",
   OPTIONS,
   (context) =>
     inRounds(

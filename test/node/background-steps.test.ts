@@ -25,7 +25,7 @@ test('steps with the same interval share a timer, and each runs at its own inter
   assert.deepEqual(runs, [100, 100, 50])
 })
 
-test('a step with much to do runs more often, and the others do not', () => {
+test('a step with a backlog runs more often, without affecting the others', () => {
   const clock = { nowMs: 0 }
   const runs = { busy: 0, calm: 0 }
   const steps = new BackgroundSteps(
@@ -40,7 +40,7 @@ test('a step with much to do runs more often, and the others do not', () => {
   assert.ok(runs.calm <= 10, `${runs.calm}`)
 })
 
-test('a step that took longer than its interval leaves time before the next', () => {
+test('a step that overruns its interval still pauses before the next run', () => {
   const clock = { nowMs: 0 }
   const steps = new BackgroundSteps(
     [{ intervalMs: () => 10, run: () => void (clock.nowMs += 25) }],
@@ -51,7 +51,7 @@ test('a step that took longer than its interval leaves time before the next', ()
   assert.equal(steps.restMs(), 10)
 })
 
-test('a step is due at multiples of its interval, and never at once', () => {
+test('a step is due at multiples of its interval, never immediately', () => {
   assert.equal(dueMs(1000, 100), 1100)
   assert.equal(dueMs(1099, 100), 1200, 'a timer that came a little early')
   assert.equal(dueMs(1050, 100), 1100)

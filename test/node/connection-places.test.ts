@@ -1,4 +1,4 @@
-// Which connection is closed when all places of a port are taken.
+// Tests which connection is evicted when a port reaches its connection limit.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -24,7 +24,7 @@ class Listener {
   }
 }
 
-test('above the limit of one address its oldest idle connection is closed', () => {
+test("at the per-address limit, that address's oldest idle connection is closed", () => {
   const listener = new Listener()
   for (const guest of ['a1', 'a2', 'a3', 'a4']) assert.ok(listener.comes(guest))
   listener.busy.add('a1')
@@ -45,7 +45,7 @@ test('above the total limit the address with the most idle connections loses one
   assert.deepEqual(listener.closed, ['a1'], 'there was a place')
 })
 
-test('known addresses have reserved places when no connection is idle', () => {
+test('known addresses have reserved capacity when no connection is idle', () => {
   const listener = new Listener()
   for (const guest of ['a1', 'a2', 'a3', 'b1', 'b2', 'b3']) {
     listener.comes(guest)

@@ -1,9 +1,11 @@
-/* In which round of the event loop a group of writes is committed. */
+/*
+ * Tests which event loop iteration commits a group of writes.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { GATHER_MS, GroupCommit } from '../../src/scheduling/group-commit.ts'
 
-/** Takes the writes of each round, and returns the size of the commit at its end, or '-'. */
+/** Takes the write count for each iteration. Returns the commit size at the end of each, or '-' for no commit. */
 function commitsOf(rounds: readonly number[], roundMs = 0): (number | '-')[] {
   const due: (() => void)[] = []
   const commits: number[] = []
@@ -27,14 +29,14 @@ function commitsOf(rounds: readonly number[], roundMs = 0): (number | '-')[] {
   })
 }
 
-test('writes are committed together by the first round that brings no more', () => {
+test('writes are committed together in the first iteration with no new writes', () => {
   assert.deepEqual(commitsOf([30, 15, 5, 0, 0, 1, 0]), ['-', '-', '-', 50, '-', '-', 1])
 })
 
-test('a round without writes does not wait', () => {
+test('an iteration without writes does not wait', () => {
   assert.deepEqual(commitsOf([0, 0]), [0, '-'])
 })
 
-test('writes that never end do not put the commit off', () => {
+test('a continuous stream of writes does not starve the commit', () => {
   assert.deepEqual(commitsOf([1, 1, 1, 1, 1, 1], GATHER_MS / 2), ['-', '-', 3, '-', '-', 3])
 })

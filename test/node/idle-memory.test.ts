@@ -1,4 +1,4 @@
-// Unused memory goes back to the system, once, and only when the node has time for it.
+// Checks that unused memory is returned to the OS once, and only while the node is idle.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -34,7 +34,7 @@ class Host {
   }
 }
 
-test('garbage outside the heap is collected while the node is idle, and only if there is any', () => {
+test('off-heap garbage is collected while the node is idle, and only if there is any', () => {
   const host = new Host()
   host.rest(10)
   assert.equal(host.collections, 0)
@@ -43,7 +43,7 @@ test('garbage outside the heap is collected while the node is idle, and only if 
   assert.deepEqual([host.collections, host.garbage], [1, 0])
 })
 
-test('live data is not mistaken for garbage, also after a collection', () => {
+test('live data is not mistaken for garbage, even after a collection', () => {
   const host = new Host()
   host.rest(1)
   host.values = 900 * MIB
@@ -54,7 +54,7 @@ test('live data is not mistaken for garbage, also after a collection', () => {
   assert.equal(host.collections, 1)
 })
 
-test('there is no collection while the event loop is late', () => {
+test('no collection runs while the event loop is lagging', () => {
   const host = new Host()
   host.rest(1)
   host.garbage = 500 * MIB

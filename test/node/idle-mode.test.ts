@@ -21,7 +21,7 @@ test('idle mode begins after two seconds without requests and ends with the firs
   assert.equal(rest.isOn, false, 'the two seconds begin anew')
 })
 
-test('due steps or work of the mesh prevent and end idle mode', () => {
+test('due background steps or mesh activity prevent and end idle mode', () => {
   const rest = new IdleMode()
   let hasWork = true
   rest.mayBegin = () => !hasWork

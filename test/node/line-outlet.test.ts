@@ -1,4 +1,4 @@
-// Log lines while the output is blocked.
+// Tests log line buffering while the output is blocked.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -20,7 +20,7 @@ class Output {
   })
 }
 
-test('a line is written at once while the output accepts it', () => {
+test('a line is written immediately if the output accepts it', () => {
   const output = new Output()
   output.outlet.write('one')
   output.outlet.write('two')
@@ -28,7 +28,7 @@ test('a line is written at once while the output accepts it', () => {
   assert.equal(output.stuckCount, 0)
 })
 
-test('lines wait for a blocked output in order, including a partly written line', () => {
+test('lines are queued in order while the output is blocked, including a partially written line', () => {
   const output = new Output()
   output.room = 2
   for (const line of ['one', 'two']) output.outlet.write(line)
@@ -42,13 +42,13 @@ test('lines wait for a blocked output in order, including a partly written line'
   assert.equal(output.text, 'one\ntwo\n')
 })
 
-test('above the limit lines are dropped, and a message with their number takes their place', () => {
+test('lines beyond the limit are dropped and replaced by a message with their count', () => {
   const output = new Output()
   output.room = 0
   const line = 'x'.repeat(999)
   const kept = Math.floor(QUEUED_BYTES_MAX / 1000)
   for (let i = 0; i < kept + 7; i++) output.outlet.write(line)
-  // There would be room for this line, but it comes after the gap.
+  // This line would fit, but it comes after the dropped lines.
   output.outlet.write('short')
   assert.ok(output.outlet.queuedBytes <= QUEUED_BYTES_MAX)
   output.room = Number.POSITIVE_INFINITY

@@ -1,6 +1,6 @@
 /*
- * How nodes authenticate to each other: with the mesh-secret, else with a key derived from the password, else not at
- * all.
+ * Tests peer authentication. Nodes use mesh-secret if set, otherwise a key derived from the password, otherwise no
+ * authentication.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -19,7 +19,7 @@ function configOf(values: Readonly<Record<string, string>>): Config {
   return config
 }
 
-test('the key comes from the mesh-secret, whatever the password, and allows nodes of other machines', () => {
+test('the key is derived from mesh-secret regardless of the password, and allows remote nodes', () => {
   const made = meshSecret(configOf({ 'mesh-secret': SECRET, requirepass: 'x' }))
   assert.deepEqual(
     [made.keys.all, made.isForOtherMachines],
@@ -28,7 +28,7 @@ test('the key comes from the mesh-secret, whatever the password, and allows node
   assert.equal(passwordNotice(configOf({ 'mesh-secret': SECRET })), undefined)
 })
 
-test('without a mesh-secret a secret is derived from the password, for nodes of this machine only', () => {
+test('without mesh-secret, the secret is derived from the password and allows only local nodes', () => {
   const made = meshSecret(configOf({ requirepass: 'hunter2' }))
   assert.equal(made.isForOtherMachines, false)
   assert.deepEqual(meshSecret(configOf({ requirepass: 'hunter2' })).keys.all, made.keys.all)
@@ -40,13 +40,13 @@ test('without a mesh-secret a secret is derived from the password, for nodes of 
   )
 })
 
-test('without either there is no authentication between nodes, and a password set later gives a warning', () => {
+test('without a secret or password, peers are unauthenticated, and setting a password later logs a warning', () => {
   const made = meshSecret(configOf({}))
   assert.deepEqual([made.keys.all, made.isForOtherMachines], [[], false])
   assert.match(passwordNotice(configOf({}))!, /not the bus port/)
 })
 
-test('the lines of a secret file are checked, and an edge key serves only an edge node', () => {
+test('secret file lines are validated, and an edge key works only for an edge node', () => {
   const { keys } = meshSecret(configOf({ 'mesh-secret': SECRET }))
   const [shop, bank] = ['shop', 'a:bank'].map((user) => edgeKeyLine(keys.first!, user))
   const errorsOf = (text: string, ...argv: string[]): string =>
@@ -65,7 +65,7 @@ test('the lines of a secret file are checked, and an edge key serves only an edg
   assert.equal(meshSecret(configOf({ 'mesh-secret': bank! })).edgeUser, 'a:bank')
 })
 
-test('each secret and password that a configuration in the documents shows is reported as known to everybody', () => {
+test('every example secret and password in the docs is flagged as publicly known', () => {
   const text = ['README.md', ...filesBelow('docs', '.md')].map(readText).join('\n')
   const shown = [...text.matchAll(/^(mesh-secret|requirepass|http-[a-z-]*token) ([\w-]+)$/gm)]
   for (const [, name, value] of [...shown, ['', 'mesh-secret', `${SECRET}\n5f0c7a1e94d2b86350ae17cf`]])

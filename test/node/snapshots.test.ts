@@ -83,14 +83,14 @@ function stageWith(keyCount: number, value = 'old', prefix = 'key:'): NodeStage 
 }
 
 seeded(
-  'random commands change no open snapshot, and snapshots change no reply',
+  'random commands do not affect open snapshots, and snapshots do not affect replies',
   firstSeeds(sized(4, 300)),
   (seed) => {
     const [stage, twin] = [0, 1].map(() => new NodeStage(Object.fromEntries(DIRECTIVES))) as [
       NodeStage,
       NodeStage,
     ]
-    // A read stops behind this value, so the cursor is then between the other keys.
+    // A read stops after this value, which leaves the cursor between the other keys.
     for (const one of [stage, twin]) one.say('SETRANGE', `long:${seed}`, '600000', 'x')
     const oracles = ['redis-7', 'redis-7', 'valkey-9', 'redis-7', 'redis-8', 'redis-7'] as const
     const commands = oracles.flatMap((oracle, at) => sequenceOf(10 * seed + at, oracle))
@@ -178,7 +178,7 @@ test('reads copy nothing, and a key that is rewritten is copied once', () => {
   reading.assertExact()
 })
 
-test('a snapshot fails and frees its memory when the old values exceed the limit, and writes go on', () => {
+test('a snapshot fails and frees its memory when preserved old values exceed the limit, and writes continue', () => {
   const stage = stageWith(1500, 'x'.repeat(1000))
   const { snapshots } = stage.node
   snapshots.limits.bytesMax = MEBIBYTE

@@ -1,5 +1,5 @@
 /*
- * Checks: what the tests of the web page ask of a browser tab: texts, the focus, accessibility, and pictures for the documents.
+ * Browser helpers for the web UI tests: text, focus and accessibility checks, and screenshots for the docs.
  */
 import assert from 'node:assert/strict'
 import axe from 'axe-core'
@@ -30,7 +30,7 @@ export async function tabTo(page: Page, name: string): Promise<void> {
   }
 }
 
-/** Labels, roles and contrast by axe-core, and nothing wider than the screen. */
+/** Checks labels, roles and contrast with axe-core, and that nothing overflows the viewport horizontally. */
 export async function isAccessible(page: Page): Promise<void> {
   if (await page.evaluate('!window.axe')) await page.evaluate(axe.source)
   const violations = await page.evaluate<axe.Result[]>(

@@ -1,4 +1,4 @@
-// The views of the data in Chromium, through a node that is not the primary. UPDATE_DOCS=1 writes the pictures.
+// Tests the web UI's data views in Chromium, through a non-primary node. UPDATE_DOCS=1 regenerates the screenshots.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -46,7 +46,7 @@ async function enter(page: Page, line: string): Promise<string> {
   return page.locator('#replies > :last-child > div:not(.waiting)').innerText()
 }
 
-test('the views of the data', { timeout: 600_000 }, async (context) => {
+test('web UI data views', { timeout: 600_000 }, async (context) => {
   const browser = await browserFor(context)
   if (browser === undefined) return
   await using mesh = await startMesh({ requirepass: PASSWORD, httpReadToken: READ_TOKEN })
@@ -68,7 +68,7 @@ test('the views of the data', { timeout: 600_000 }, async (context) => {
   const { keyboard } = page
   await signIn(page, PASSWORD)
 
-  await context.test('Keys lists by pattern and type, in groups and pages', async () => {
+  await context.test('the Keys view filters by pattern and type, with grouping and pagination', async () => {
     await search(page, 'session:*', /keys in \d+ % of the database/)
     while (await page.isVisible('#scan-more')) {
       await press(page, 'More')
@@ -116,7 +116,7 @@ test('the views of the data', { timeout: 600_000 }, async (context) => {
     }
   })
 
-  await context.test('an edit does not overwrite what somebody else has written meanwhile', async () => {
+  await context.test('an edit does not overwrite a concurrent write', async () => {
     await call('SET', 'k', 'old')
     await lookUp(page, 'k')
     await press(page, 'Edit value')
@@ -197,7 +197,7 @@ test('the views of the data', { timeout: 600_000 }, async (context) => {
     },
   )
 
-  await context.test('each view fits a dark phone', async () => {
+  await context.test('each view fits a phone screen in dark mode', async () => {
     await page.setViewportSize(PHONE)
     await page.emulateMedia({ colorScheme: 'dark' })
     for (const view of VIEWS) {

@@ -1,4 +1,4 @@
-// The files of the web page: their size, and who gets them.
+// Tests the size of the web UI's static files and access control for them.
 
 import assert from 'node:assert/strict'
 import { basename } from 'node:path'
@@ -8,7 +8,7 @@ import { filesBelow, readText } from '../tidy/source.ts'
 
 const FROM_ELSEWHERE = { headers: { 'x-forwarded-for': '192.0.2.1' } }
 
-test('all files of the page are served as they are written, and have less than 150 KB together', async (context) => {
+test('web UI files are served unmodified and total less than 150 KB', async (context) => {
   await using node = await startNode()
   let bytes = 0
   for (const file of filesBelow('src/http/page/assets')) {
@@ -22,7 +22,7 @@ test('all files of the page are served as they are written, and have less than 1
     assert.equal((await fetch(`${node.httpUrl}/page/${name}`)).status, 404)
 })
 
-test('other machines get the page only if the node has tokens, and no data without one', async () => {
+test('remote clients get the web UI only if tokens are configured, and get no data without a token', async () => {
   await using open = await startNode()
   await using guarded = await startNode({ httpReadToken: 'a-token-that-only-reads' })
   assert.equal((await fetch(open.httpUrl, FROM_ELSEWHERE)).status, 403)

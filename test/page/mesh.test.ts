@@ -1,4 +1,5 @@
-// The web page in Chromium, while nodes of a mesh of processes fail, return and are drained. UPDATE_DOCS=1 writes the pictures.
+// Tests the web UI in Chromium while node processes fail, recover and are drained. UPDATE_DOCS=1 regenerates the
+// screenshots.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -15,7 +16,7 @@ const USER = '{"id":42,"name":"Ada Lovelace","plan":"pro"}'
 
 const urlOf = ({ port }: MeshMember): string => `http://127.0.0.1:${port + HTTP_OFFSET}/`
 
-/** Writes 1,000 keys, then reads them until the signal. */
+/** Writes 1,000 keys, then reads them until `signal` aborts. */
 async function use(member: MeshMember, signal: AbortSignal): Promise<void> {
   const client = await member.connect()
   for (let i = 0; i < 1000; i++) client.command('SET', `user:${i}`, USER, 'EX', '3600')
@@ -24,7 +25,7 @@ async function use(member: MeshMember, signal: AbortSignal): Promise<void> {
   client.destroy()
 }
 
-test('the page of a mesh', { timeout: 600_000 }, async (context) => {
+test('web UI on a mesh', { timeout: 600_000 }, async (context) => {
   const browser = await browserFor(context)
   if (browser === undefined) return
   const mesh = await MeshProcesses.start(3, [...SPREAD_FLAGS, ...FLAGS])
@@ -72,7 +73,7 @@ test('the page of a mesh', { timeout: 600_000 }, async (context) => {
     },
   )
 
-  await context.test('shows a killed node and its return on a dark phone, and the focus stays', async () => {
+  await context.test('shows a killed node and its recovery on a phone in dark mode, without losing focus', async () => {
     await page.setViewportSize(PHONE)
     await page.emulateMedia({ colorScheme: 'dark' })
     await tabTo(page, 'Drain node-3')
@@ -125,7 +126,7 @@ test('the page of a mesh', { timeout: 600_000 }, async (context) => {
   })
 
   await context.test(
-    'asks only its own node, puts no token into a URL, and forgets the token at sign-out',
+    'contacts only its own node, never puts the token in a URL, and clears it on sign-out',
     async () => {
       assert.deepEqual(await page.pageErrors(), [])
       assert.deepEqual(

@@ -40,7 +40,7 @@ const VALUES: readonly [write: [string, string, ...(string | Buffer)[]], facts: 
     [['SET', MARKUP, MARKUP], MARKUP, MARKUP],
   ]
 
-/** Eight requests that would change or reveal something, and a frame that would invite a click. */
+/** A page with eight requests that would modify or leak data, and a clickjacking frame. */
 const hostilePage = (url: string): string => `
   <meta name="referrer" content="no-referrer">
   <img src="${url}/set/attacked/image"><script src="${url}/get/binary"></script>
@@ -55,7 +55,7 @@ const hostilePage = (url: string): string => `
     new EventSource('${url}/cluster/events').onerror = ({ target }) => target.close()
   </script>`
 
-test('the page of a node without tokens', { timeout: 600_000 }, async (context) => {
+test('web UI on a node without tokens', { timeout: 600_000 }, async (context) => {
   const browser = await browserFor(context)
   if (browser === undefined) return
   await using node = await startNode({ id: 'alone', advertise: 'cache.test' })
@@ -76,7 +76,7 @@ test('the page of a node without tokens', { timeout: 600_000 }, async (context) 
   })
 
   await context.test(
-    'is refused the drain of the only node, and changes nothing without its header',
+    'cannot drain the only node, and changes nothing without its custom header',
     async () => {
       await openView(page, 'Overview')
       await page.getByRole('button', { name: 'Drain alone' }).tap()
@@ -117,7 +117,7 @@ test('the page of a node without tokens', { timeout: 600_000 }, async (context) 
     },
   )
 
-  await context.test('a foreign page can neither write, read, drain nor frame the node', async (inner) => {
+  await context.test('a cross-origin page cannot write, read, drain or frame the node', async (inner) => {
     const server = createServer((request, response) =>
       response.setHeader('content-type', 'text/html').end(hostilePage(`http:/${request.url}`)),
     )
@@ -130,7 +130,7 @@ test('the page of a node without tokens', { timeout: 600_000 }, async (context) 
       ['evil.test', 'cache.test'],
     ]) {
       const tab = await openPage(browser, 'about:blank')
-      // Only this event tells of responses that the browser hides from the page.
+      // Only this event reports responses that the browser hides from the page.
       const session = await tab.context().newCDPSession(tab)
       const statuses: number[] = []
       session.on('Network.responseReceivedExtraInfo', ({ statusCode, headers }) => {

@@ -12,7 +12,7 @@ function shares(
   return [...fairShares(topologyOf(members), copies)].map((share) => Math.round(share * 1e6) / 1e6)
 }
 
-test('without limits the share of a member follows its weight', () => {
+test("without constraints, a member's share is proportional to its weight", () => {
   assert.deepEqual(shares([[1], [1], [1], [1]], 3), [0.75, 0.75, 0.75, 0.75])
   assert.deepEqual(shares([[1], [2], [1]], 1), [0.25, 0.5, 0.25])
 })
@@ -37,7 +37,7 @@ test('with as many zones as copies each zone has one copy', () => {
   )
 })
 
-test('with fewer zones than copies each zone has its even part, or one copy more', () => {
+test('with fewer zones than copies, each zone gets an equal share or one extra copy', () => {
   assert.deepEqual(
     shares(
       [
@@ -64,7 +64,7 @@ test('with fewer zones than copies each zone has its even part, or one copy more
   )
 })
 
-test('data centres take precedence over zones', () => {
+test('data centers take precedence over zones', () => {
   const rows = [
     [1, 'a', 'x'],
     [1, 'b', 'x'],
@@ -74,7 +74,7 @@ test('data centres take precedence over zones', () => {
   assert.deepEqual(shares(rows, 2), [0.333333, 0.333333, 0.333333, 1])
 })
 
-test('zones with the same name in two data centres are different zones', () => {
+test('zones with the same name in two data centers are distinct', () => {
   const { zoneSizes } = topologyOf([
     { id: 'a', weight: 1, zone: 'z', dc: 'x' },
     { id: 'b', weight: 1, zone: 'z', dc: 'y' },
@@ -82,7 +82,7 @@ test('zones with the same name in two data centres are different zones', () => {
   assert.deepEqual(zoneSizes, [1, 1])
 })
 
-test('the even level is the lowest at which every copy has a place', () => {
+test('the even level is the lowest per-group count that fits all copies', () => {
   assert.equal(evenLevel([1, 1, 10], 3), 1)
   assert.equal(evenLevel([1, 1, 10], 4), 2)
   assert.equal(evenLevel([1, 1, 10], 5), 3)
@@ -91,7 +91,7 @@ test('the even level is the lowest at which every copy has a place', () => {
   assert.equal(evenLevel([2, 1], 9), 2)
 })
 
-test('all limits are kept, and all copies are placed', () => {
+test('all constraints hold, and all copies are placed', () => {
   const found = sharesByWeight([1, 1, 8], [0, 0.4, 0], [1, 1, 0.5], 1)
   assert.deepEqual(
     [...found].map((share) => share.toFixed(6)),

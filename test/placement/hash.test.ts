@@ -2,13 +2,13 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { fingerprintOf, hashBytes, hashText } from '../../src/store/xxhash.ts'
 
-test('hashes are those of the xxHash specification', () => {
+test('hashes match the xxHash specification', () => {
   assert.equal(hashBytes(new Uint8Array(0), 0), 0x02cc5d05)
   assert.equal(hashBytes(Buffer.from('abc'), 0), 0x32d153ff)
   assert.equal(hashText('abc', 0), 0x32d153ff)
 })
 
-test('a text has the hash of its bytes, which depends on the seed', () => {
+test('a string hashes like its bytes, and the hash depends on the seed', () => {
   assert.equal(hashText('node-1', 7), hashBytes(Buffer.from('node-1'), 7))
   assert.notEqual(hashText('node-1', 7), hashText('node-1', 8))
 })
@@ -21,7 +21,7 @@ test('long inputs are hashed in chunks, and every byte counts', () => {
   assert.notEqual(hashBytes(bytes, 3), hash)
 })
 
-test('a fingerprint is a whole number below 2^53', () => {
+test('a fingerprint is an integer below 2^53', () => {
   for (const text of ['', 'a', 'b', 'a longer one']) {
     const print = fingerprintOf(Buffer.from(text))
     assert.ok(Number.isSafeInteger(print) && print >= 0 && print < 2 ** 53)

@@ -9,7 +9,7 @@ function members(...ids: string[]): { id: string; weight: number; zone: string; 
   return ids.map((id) => ({ id, weight: 1, zone: '', dc: '' }))
 }
 
-test('the placement of earlier members is reused when they come back', () => {
+test('a cached placement is reused when an earlier member set recurs', () => {
   const known = new KnownPlacements()
   const all = known.of(members('a', 'b', 'c'), OPTIONS)
   const two = known.of(members('a', 'b'), OPTIONS)
@@ -18,7 +18,7 @@ test('the placement of earlier members is reused when they come back', () => {
   assert.deepEqual(known.counters, { known: 2, made: 2 })
 })
 
-test('any difference in members or options gives another placement', () => {
+test('any difference in members or options yields a different placement', () => {
   const known = new KnownPlacements()
   const placements = [
     known.of(members('a', 'b', 'c'), OPTIONS),
@@ -30,7 +30,7 @@ test('any difference in members or options gives another placement', () => {
   assert.equal(placements[0]!.fingerprint, placementOf(members('a', 'b', 'c'), OPTIONS).fingerprint)
 })
 
-test('a ring serves in a later epoch, with the fingerprint of that epoch', () => {
+test("a ring is reused in a later epoch, with that epoch's fingerprint", () => {
   const known = new KnownPlacements()
   const all = members('a', 'b', 'c', 'd')
   const before = known.of(all, OPTIONS)
@@ -39,7 +39,7 @@ test('a ring serves in a later epoch, with the fingerprint of that epoch', () =>
   assert.equal(after.fingerprint, placementOf(all, { ...OPTIONS, epoch: 2 }).fingerprint)
 })
 
-test('the number of remembered placements is limited', () => {
+test('the placement cache is bounded', () => {
   const known = new KnownPlacements()
   const first = known.of(members('a'), OPTIONS)
   for (let i = 0; i < 16; i++) known.of(members(`m${i}`), OPTIONS)

@@ -1,4 +1,4 @@
-// Members for the tests of placement, and the slots that each of them owns.
+// Helpers for the placement tests: generate members and count the slots that each one owns.
 
 import assert from 'node:assert/strict'
 import type { Placement, PlacementMember } from '../../src/placement/placement.ts'
@@ -33,7 +33,7 @@ export function countsOf(placement: Placement): { primaries: Float64Array; copie
   return { primaries, copies }
 }
 
-/** Whether a number is within a fraction of the expected share, or within one slot of it. */
+/** Asserts that each count is within a relative `tolerance` of its expected share, or within one slot of it. */
 export function expectNear(counts: Float64Array, shares: Float64Array, part: number, what: string): void {
   for (const [member, share] of shares.entries()) {
     const off = Math.abs(counts[member]! - share)

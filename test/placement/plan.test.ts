@@ -29,7 +29,7 @@ test('equal placements have nothing to move', () => {
   })
 })
 
-test('a replica alone can move: the sources are the former owners in order of rank', () => {
+test('a single replica can move, with the previous owners as sources in rank order', () => {
   const before = placed(['a', 'b', 'd'], [2, 0])
   const after = placed(['a', 'b', 'c', 'd'], [3, 0], { 7: [3, 2], 8: [3, 2] })
   assert.deepEqual(planOf(before, after), {
@@ -69,7 +69,7 @@ test('a change of rank moves no copy, but is in the plan', () => {
   assert.equal(plan.primariesChanged, 1)
 })
 
-test('members that only get another number do not count as a change', () => {
+test('renumbering members does not count as a change', () => {
   const before = placed(['b', 'c'], [0, 1])
   const after = placed(['a', 'b', 'c'], [1, 2])
   assert.deepEqual(planOf(before, after).ranges, [])

@@ -4,7 +4,7 @@ import test from 'node:test'
 import { rangeEnd } from '../../src/placement/placement.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 
-test('one slot with another owner ends a range, wherever it lies in a block', () => {
+test('a single slot with a different owner ends a range, at any offset in a block', () => {
   const places = [...Array(600).keys()].flatMap((i) => [1 + i, SLOT_COUNT - 1 - i])
   for (const copies of [1, 3]) {
     for (const slot of places) {

@@ -38,7 +38,7 @@ test('the balance holds for members of different weight', () => {
   for (const count of [5, 10, 20, 50]) expectBalance(membersOf(count, count, { weights: [1, 2, 0.5, 1] }), 3)
 })
 
-test('the balance holds across zones and data centres', () => {
+test('the balance holds across zones and data centers', () => {
   for (const count of [6, 12, 30]) expectBalance(membersOf(count, count, { zones: 3 }), 3)
   for (const count of [8, 20]) expectBalance(membersOf(count, count, { zones: 4, dcs: 2 }), 3)
 })
@@ -82,15 +82,16 @@ test('a 4th, 5th, 6th and 10th node: primaries within 2 %, and at most 1.15 time
   }
 })
 
-// Without copies the 2 % for primaries bind the data itself. Measured over many ids: 1.09 at 10 members, 1.15 at 20,
-// 1.18 at 30, 1.26 at 50. A wider bound would move less; an even load is worth more to a cache without copies.
+// With a single copy, the 2% balance bound on primaries constrains the data itself. Measured over many ids: 1.09 at 10
+// members, 1.15 at 20, 1.18 at 30, 1.26 at 50. A looser bound would move less, but even load matters more for an
+// unreplicated cache.
 test('with a single copy a join moves at most 1.15 times the minimum up to 16 members, 1.3 times up to 51', () => {
   for (const count of [2, 3, 8, 16]) assert.ok(movedByJoin(membersOf(count, count), 1) <= 1.15)
   for (const count of [30, 51]) assert.ok(movedByJoin(membersOf(count, count), 1) <= 1.3)
 })
 
-// One copy a zone: a zone is a ring of its own with a third of the places to even it out. Measured: 1.11 at 9 members,
-// 1.13 at 12, 1.21 at 30, on average 1.13 at 50.
+// With one copy per zone, each zone is effectively a separate ring with only a third of the points to balance it.
+// Measured: 1.11 at 9 members, 1.13 at 12, 1.21 at 30, and 1.13 on average at 50.
 test('with three zones that grow in turn a join moves at most 1.15 times the minimum at 9 members, 1.25 times at 48', () => {
   for (const [count, limit] of [
     [9, 1.15],
@@ -105,7 +106,7 @@ test('with three zones that grow in turn a join moves at most 1.15 times the min
   }
 })
 
-test('from three copies on, a lower replication factor gives hardly any slot a new owner', () => {
+test('at three or more copies, lowering the replication factor gives almost no slot a new owner', () => {
   for (const count of [5, 10, 30]) {
     const withCopies = (replicationFactor: number) =>
       placementOf(membersOf(count, count), { replicationFactor })
@@ -155,7 +156,7 @@ test('the placement does not depend on the order of the members', () => {
   )
 })
 
-test('a slot has as many different owners as possible, all with a weight', () => {
+test('a slot has as many distinct owners as possible, all with nonzero weight', () => {
   fc.assert(
     fc.property(
       fc.array(fc.record({ weight: fc.constantFrom(0, 0.3, 1, 5), zone: fc.integer({ min: 0, max: 3 }) }), {
@@ -183,13 +184,16 @@ test('a slot has as many different owners as possible, all with a weight', () =>
   )
 })
 
-/** The most and the fewest copies of a slot in one of the groups that could take another. */
+/**
+ * Checks that a slot's copies are spread evenly, by comparing the highest count with the lowest among groups that are
+ * not full.
+ */
 function expectEven(copies: number[], sizes: number[]): void {
   const most = Math.max(...copies)
   for (const [group, count] of copies.entries()) assert.ok(count >= Math.min(sizes[group]!, most - 1))
 }
 
-test('copies of a slot are distributed evenly over data centres, and over the zones of each', () => {
+test('copies of a slot are spread evenly across data centers, and across the zones of each', () => {
   fc.assert(
     fc.property(
       fc.array(fc.record({ zone: fc.integer({ min: 0, max: 3 }), dc: fc.integer({ min: 0, max: 2 }) }), {
@@ -228,7 +232,7 @@ test('copies of a slot are distributed evenly over data centres, and over the zo
   )
 })
 
-test('of fifty members one that is alone in its zone has a copy of every slot', () => {
+test('among 50 members, one that is alone in its zone has a copy of every slot', () => {
   const members = membersOf(50, 4).map((member, at) => ({ ...member, zone: ['a', 'b'][at % 2]! }))
   members[17] = { ...members[17]!, zone: 'lonely' }
   const placement = placementOf(members, THREE)
@@ -249,7 +253,7 @@ test('a member with an extreme weight is still placed', () => {
   assert.equal(placementOf(members, THREE).copies, 3)
 })
 
-test('without a member with a weight the placement is empty', () => {
+test('the placement is empty if all weights are zero', () => {
   for (const members of [[], membersOf(3, 1, { weights: [0] })]) {
     const placement = placementOf(members, THREE)
     assert.equal(placement.isEmpty, true)

@@ -1,4 +1,4 @@
-// Long slot ranges: adjacent slots share their primary, and no copy moves for it.
+// Tests long slot ranges: adjacent slots are assigned the same primary without moving any copies.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'

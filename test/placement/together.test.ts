@@ -1,4 +1,6 @@
-/* Placement together: which members own all slots, and in which order. */
+/*
+ * Tests single-primary placement: which members own all slots, and in what order.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { PlacementMember } from '../../src/placement/placement.ts'
@@ -12,7 +14,7 @@ function placed(ids: string, traits: Traits = {}, keyGroups: string[] = []) {
   return placementOf(members, { replicationFactor: 3, isTogether: true, keyGroups })
 }
 
-/** One word for each range of slots. */
+/** Returns the owners as one token per slot range. */
 function ownersOf(ids: string, traits: Traits = {}): string {
   const placement = placed(ids, traits)
   return placement
@@ -21,7 +23,7 @@ function ownersOf(ids: string, traits: Traits = {}): string {
     .join(' ')
 }
 
-test('the oldest members own all slots, and a further member changes nothing, whatever its weight', () => {
+test('the oldest members own all slots, and an additional member changes nothing, whatever its weight', () => {
   assert.deepEqual(
     ['', 'd', 'db', 'dbc', 'dbca', 'bcad'].map((ids) => ownersOf(ids)),
     ['', 'd', 'db', 'dbc', 'dbc', 'bca'],
@@ -35,7 +37,7 @@ test('a member without data owns nothing, and replica-priority comes before age'
   assert.equal(ownersOf('abc', { a: { priority: 0 } }), 'bca')
 })
 
-test('the copies lie in different data centres first, then in different zones', () => {
+test('copies are spread across data centers first, then across zones', () => {
   assert.equal(ownersOf('abcde', { e: { zone: 'x' } }), 'abe')
   assert.equal(ownersOf('abcde', { c: { zone: 'x' }, d: { zone: 'y' }, e: { dc: 'far' } }), 'ace')
 })

@@ -68,7 +68,7 @@ test('without a password clients on this machine are accepted at any of its addr
     }
   }))
 
-test('without a password clients of other machines are refused, with advice in the error', async (context) => {
+test('without a password, remote clients are refused with a helpful error', async (context) => {
   const outside = namespacesFor(context, 1)
   if (outside === undefined) return
   try {
@@ -139,7 +139,7 @@ test('a password appears neither in the log nor in the slow log', async () => {
   })
 })
 
-test("a client above maxclients gets Redis' error, and there is room again when one disconnects", async () => {
+test("a client beyond maxclients gets Redis's error, and a disconnect frees capacity", async () => {
   await attended({ flags: ['--maxclients', '10'] }, async ({ server, witness }) => {
     const guests = await Promise.all(Array.from({ length: 9 }, () => server.connect()))
     await Promise.all(guests.map((guest) => guest.call('PING')))
@@ -157,7 +157,7 @@ test("a client above maxclients gets Redis' error, and there is room again when 
   })
 })
 
-test('all of many clients above the limit are refused, and the node keeps accepting others', {
+test('every client beyond the limit is refused, and the node keeps accepting others', {
   timeout: 30_000,
 }, async () => {
   const server = await startOurNode(['--maxclients', '50'])

@@ -1,8 +1,8 @@
 /*
- * Attended node: runs an attack on a node, and then checks that nothing else was affected.
+ * Runs an attack against a node and then checks that the node is still healthy.
  *
- * After every test the process is alive, a new client and an old one are served, no unexpected line was logged, and
- * no rejection or exception was left unhandled. The check is written only here, so no test can forget it.
+ * After every test, the process must be alive and serve both a new and an existing client, and its log must show no
+ * unexpected errors or unhandled exceptions. The check lives here so that no test can omit it.
  */
 import assert from 'node:assert/strict'
 import type { ChildServer } from '../support/child-server.ts'
@@ -55,7 +55,7 @@ async function serves(server: ChildServer, witness: RespSocket, password: string
   )
 }
 
-/** Reads one number of INFO. */
+/** Reads a numeric INFO field. */
 export async function figure(client: RespSocket, name: string): Promise<number> {
   const text = String((await client.call('INFO', 'everything')).value)
   const found = new RegExp(`^${name}:(.*)\\r?$`, 'm').exec(text)
@@ -70,7 +70,7 @@ export async function clientList(client: RespSocket): Promise<Record<string, str
   return lines.map((line) => Object.fromEntries(line.split(' ').map((field) => field.split(/=(.*)/s))))
 }
 
-/** Sends many requests over one connection, in portions, and asserts that each gets its reply. */
+/** Pipelines many requests over one connection in batches, and asserts that each succeeds. */
 export async function pipeline(
   client: RespSocket,
   count: number,
@@ -86,7 +86,7 @@ export async function pipeline(
   }
 }
 
-/** How much the memory of the process has grown. */
+/** RSS growth since `beforeBytes`. */
 export function grownBy(server: ChildServer, beforeBytes: number): number {
   return server.residentBytes - beforeBytes
 }

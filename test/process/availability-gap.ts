@@ -1,8 +1,8 @@
 /*
- * Availability gap: how long the keys of one node cannot be written when it fails, as clients of another node see it.
+ * Measures how long a failed node's keys are unwritable, as seen by clients of another node.
  *
- * Clients increment counters all the time. The gap is the longest wait between two successes on any key whose primary
- * was the failed node, not the first key that works again.
+ * Clients increment counters continuously. The gap is the longest interval between two successes on any key whose
+ * primary failed, so it reflects the last key to recover rather than the first.
  */
 import assert from 'node:assert/strict'
 import type { MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
@@ -19,7 +19,7 @@ export interface Gap {
   readonly story: string
 }
 
-/** The failure hits the primary of the first counter; every acknowledged increment must be there afterwards. */
+/** Fails the first counter's primary and verifies that every acknowledged increment survives. */
 export async function gapAfter(
   mesh: MeshProcesses,
   accident: (victim: MeshMember) => void | Promise<void>,

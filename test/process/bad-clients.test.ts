@@ -1,9 +1,9 @@
 /*
- * Clients that misbehave in time rather than in bytes (tables B-5, B-7): floods before AUTH, and replies that are
- * never read.
+ * Tests clients that send valid requests but abuse flow control (tables B-5, B-7): floods before AUTH, and replies that
+ * are never read.
  *
- * Each attack reaches its limit, the allowed memory follows from this limit, and INFO shows how many clients were
- * disconnected.
+ * Each attack must hit its limit, memory must stay within the bound that limit implies, and INFO must count the
+ * disconnected clients.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -140,7 +140,7 @@ test('a subscriber that never reads is disconnected at the limit for subscribers
       await deaf.call('SUBSCRIBE', 'news')
       deaf.pauseReading()
       const message = 'x'.repeat(64 * 1024)
-      // The buffers of the kernel take some megabytes before the limit is reached.
+      // Kernel socket buffers absorb a few megabytes before the limit is reached.
       for (
         let sent = 0;
         (await witness.call('PUBLISH', 'news', message)).value !== '0';

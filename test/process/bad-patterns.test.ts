@@ -1,9 +1,9 @@
 /*
- * Patterns and keys that are meant to be slow (tables B-9, B-11): many stars against a name of a megabyte, a thousand
- * pattern subscriptions, keys that look like small integers.
+ * Tests pathological patterns and keys (tables B-9, B-11): many stars against a 1 MB name, 1000 pattern subscriptions,
+ * and keys that look like small integers.
  *
- * The work is bounded by the size of the input, so each case has to end, and other clients are served after it. No
- * time is measured: an exponential matcher would exceed the test's timeout.
+ * Work is bounded by input size, so each case must terminate and other clients must be served afterward. Nothing is
+ * timed: an exponential matcher would exceed the test timeout.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -29,7 +29,7 @@ const SLOW_PATTERNS: readonly (readonly [pattern: string, matches: boolean])[] =
   ['\\'.repeat(STARS), false],
 ]
 
-test('matching a pattern of ten thousand stars against a name of a megabyte ends', {
+test('matching a 10,000-star pattern against a 1 MB name terminates', {
   timeout: 60_000,
 }, async () => {
   await attended({}, async ({ server, witness }) => {

@@ -23,12 +23,9 @@ type Fate = 'refused' | 'kept' | 'answered'
 
 interface Lie {
   readonly bytes: string
-  /**
-   * The result for the connection: an error and its end, nothing (the server waits for more), or PONG to a PING after
-   * it.
-   */
+  /** Expected result: an error and disconnect, no reply (the server awaits more input), or PONG to a subsequent PING. */
   readonly fate: Fate
-  /** Redis 7.0.15 has a higher limit here; it would go on waiting. */
+  /** Redis 7.0.15 has a higher limit here and would keep waiting. */
   readonly isOurOwnLimit?: boolean
 }
 
@@ -62,7 +59,7 @@ function shorten(lie: Lie): string {
   return JSON.stringify(lie.bytes.slice(0, 40))
 }
 
-test('each false length header is refused, ignored or waited for, at almost no cost', async () => {
+test('a bogus length header is refused, ignored or left pending, at almost no cost', async () => {
   await attended({}, async ({ server, witness }) => {
     const errorsBefore = await figure(witness, 'total_error_replies')
     const before = server.residentBytes
@@ -84,7 +81,7 @@ async function fateOf(server: ChildServer, lie: Lie): Promise<Fate> {
   return fate
 }
 
-test("false length headers get Redis' errors", async (context) => {
+test('bogus length headers get the same errors as in Redis', async (context) => {
   if (!hasRealRedis()) return context.skip()
   const real = await startRealRedis()
   try {
@@ -112,7 +109,7 @@ async function answersTo(server: ChildServer, lie: Lie): Promise<Reply[]> {
   return client.replies
 }
 
-test('two hundred connections with false headers cost less than a megabyte each, and affect no others', async () => {
+test('200 connections with bogus headers use under 1 MB each and do not affect others', async () => {
   await attended({}, async ({ server, witness }) => {
     const before = server.residentBytes
     for (const lie of LIES) {
@@ -222,7 +219,7 @@ test('requests split at every byte get the same replies as unsplit ones', async 
   })
 })
 
-/** Makes the bytes written so far leave as a packet of their own. */
+/** Ensures that the bytes written so far are sent as a separate packet. */
 async function arrival(client: RespSocket): Promise<void> {
   assert.ok(!client.isClosed)
   await new Promise((resolve) => setImmediate(resolve))

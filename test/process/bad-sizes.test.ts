@@ -34,7 +34,7 @@ async function fill(
   })
 }
 
-/** Sends an expensive request, meanwhile a PING on another connection, and returns the reply to the expensive one. */
+/** Sends an expensive request and a concurrent PING on another connection. Returns the expensive request's reply. */
 async function besidesPing(heavy: HeavyClient, other: RespSocket, argv: readonly Argument[]): Promise<Reply> {
   const answer = heavy.callWith(argv)
   assert.equal(show(await other.call('PING')), '+PONG', `meanwhile: ${showCommand(argv.slice(0, 5))}`)
@@ -236,7 +236,7 @@ const SET_UP: readonly string[] = [
   ],
 ]
 
-/** Requests that would wait for ever, or return gigabytes on both sides, are left out. */
+/** Requests that are skipped because they would block forever or return gigabytes on both servers. */
 const UNASKABLE = [
   ...['BLPOP nope 1e308', 'BLPOP nope .5', 'BLPOP nope 1.e5', 'BLPOP nope 0x1p3', 'BLPOP nope 1e-400'],
   ...[
@@ -268,8 +268,8 @@ async function answers(client: RespSocket, argvs: readonly string[][]): Promise<
 }
 
 /**
- * The reply to a request. Cursors and order of a scan differ between servers, so for a scan only whether it was
- * refused.
+ * Returns the comparable part of a reply. Scan cursors and order differ between servers, so for scans this is only
+ * whether the request was refused.
  */
 function outcome(argv: readonly string[], reply: Reply | undefined): string {
   const isScan = argv[0]!.endsWith('SCAN')
@@ -299,7 +299,7 @@ test('numbers at and beyond every limit get the same replies as in Redis', {
   }
 })
 
-test('a string cannot grow beyond the longest argument', async () => {
+test('a string cannot grow beyond the maximum argument length', async () => {
   await attended({ flags: ['--proto-max-bulk-len', '1mb'] }, async ({ server, witness }) => {
     const refused = '-ERR string exceeds maximum allowed size (proto-max-bulk-len)'
     assert.equal(show(await witness.call('SETRANGE', 'key', String(MEBIBYTE), 'x')), refused)

@@ -1,7 +1,7 @@
 /*
- * Cluster-aware clients and tools at a single node: each finds a cluster of one node with all slots.
+ * Tests cluster-aware clients and tools. A single node appears as a one-node cluster that owns all slots.
  *
- * The tools inspect the cluster as they always do, then read and write with what they have learnt.
+ * Each tool runs its normal topology discovery, then reads and writes using the result.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -98,7 +98,7 @@ test('redis-benchmark --cluster sends each key to its primary', { timeout: 60_00
   })
 })
 
-test('redis-cli --cluster check agrees with several primaries', { timeout: 60_000 }, async (context) => {
+test('redis-cli --cluster check passes with multiple primaries', { timeout: 60_000 }, async (context) => {
   if (!hasRealRedis()) return context.skip()
   await withTwoPrimaries(async ([first]) => {
     const check = await run('redis-cli', first!.port, ['--cluster', 'check', `127.0.0.1:${first!.port}`])
@@ -195,7 +195,7 @@ async function usesCluster(edition: Edition, port: number, primaryCount: number)
   }
 }
 
-test('clients in cluster mode find a cluster of one', { timeout: 60_000 }, async (context) => {
+test('cluster-mode clients discover a one-node cluster', { timeout: 60_000 }, async (context) => {
   await attended({}, async ({ server, witness }) => {
     for (const edition of EDITIONS) {
       await context.test(edition.name, { timeout: 20_000 }, async () => {

@@ -1,8 +1,7 @@
 /*
- * Current build: chooses the program that process tests start. It is the build, which users run and which starts
- * three times faster, if it is newer than every source file; else the source.
- *
- * So an outdated build is never tested by accident. HYPERCACHE_NODE takes precedence if it is set.
+ * Selects what the process tests launch: the build if it is newer than every source file, otherwise the sources, so a
+ * stale build is never tested by accident. The build is preferred because users run it and it starts three times
+ * faster. HYPERCACHE_NODE overrides the choice.
  */
 import { readdirSync, statSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -20,7 +19,7 @@ function newestMs(path: string): number {
   return Math.max(changedMs(path), ...inside)
 }
 
-/** Makes every node that this process starts use the build, if that is current. */
+/** Makes nodes started by this process use the build, if it is up to date. */
 export function preferCurrentBuild(): void {
   const builtMs = changedMs(`${root}dist/src/main.js`)
   const isCurrent = SOURCES.every((name) => newestMs(root + name) < builtMs)

@@ -1,5 +1,6 @@
 /*
- * Real processes with real files: a kill and a start, the commands about the disk, the lock, hypercache check, and mesh --dir.
+ * Tests persistence with real processes and files: kill and restart, persistence commands, the directory lock,
+ * `hypercache check` and `mesh --dir`.
  */
 
 import assert from 'node:assert/strict'
@@ -51,12 +52,12 @@ const startOnce = async (dir: string) =>
   run('start', '--mesh', 'no', '--port', `${await freePort()}`, '--dir', dir, '--appendonly', 'yes')
 
 for (const mode of ['always', 'everysec'])
-  test(`a killed node has its writes again, from snapshot and log (${mode})`, async (context) => {
+  test(`a killed node recovers its writes from snapshot and log (${mode})`, async (context) => {
     const dir = folderOf(context)
     const first = await start(context, dir, '--appendfsync', mode)
     const replies = await call(first, 'SET a 1', 'SET gone 1', 'SAVE', 'INCR a', 'DEL gone', 'WAITAOF 1 0 0')
     assert.deepEqual(replies, ['+OK', '+OK', '+OK', ':2', ':1', '[:1, :0]'])
-    // Enough of them for the main thread to take over the syncs of a fast disk.
+    // Enough writes for syncing to move to the main thread on a fast disk.
     await call(first, ...Array.from({ length: 200 }, () => 'INCR a'))
     const [info, savedAt] = await call(first, 'INFO persistence', 'LASTSAVE')
     for (const line of ['aof_enabled:1', 'rdb_saves:1', 'rdb_changes_since_last_save:202'])
@@ -67,7 +68,7 @@ for (const mode of ['always', 'everysec'])
     assert.deepEqual(await call(second, 'MGET a gone', 'LASTSAVE'), ['["202", (nil)]', savedAt])
   })
 
-test('the commands about the disk reply as those of Redis', { skip: !hasRealRedis() }, async (context) => {
+test('persistence commands reply as in Redis', { skip: !hasRealRedis() }, async (context) => {
   const theirs = await startRealRedis(['--dir', folderOf(context), '--appendonly', 'yes'])
   context.after(() => theirs.kill())
   const servers = [await start(context, folderOf(context)), theirs]
@@ -95,7 +96,7 @@ test('an embedded mesh keeps its data between runs, although all ports change', 
   }
 })
 
-test('without appendonly no file is written, and the commands about the disk say so', async (context) => {
+test('without appendonly, no file is written and persistence commands report that', async (context) => {
   const dir = folderOf(context)
   const server = await startOurNode(['--dir', dir])
   context.after(() => server.kill())
@@ -106,7 +107,7 @@ test('without appendonly no file is written, and the commands about the disk say
   assert.deepEqual(readdirSync(dir), [])
 })
 
-test('two processes cannot share a folder', async (context) => {
+test('two processes cannot share a data directory', async (context) => {
   const dir = folderOf(context)
   const first = await start(context, dir)
   const { status, text } = await startOnce(dir)
@@ -115,7 +116,7 @@ test('two processes cannot share a folder', async (context) => {
   assert.deepEqual(await call(first, 'SET a 1'), ['+OK'])
 })
 
-test('a node alone refuses a damaged log, and starts after check --fix with the writes before the damage', async (context) => {
+test('a standalone node refuses a corrupt log, and after check --fix starts with the writes before the corruption', async (context) => {
   const dir = folderOf(context)
   const first = await start(context, dir)
   await call(first, 'SET a before', 'SET b damaged', 'SET c after')
@@ -145,7 +146,7 @@ for (const flags of [[], ['--appendonly', 'yes']])
     assert.deepEqual(readdirSync(dir).sort(), ['node-1', 'node-2', 'node-3'])
   })
 
-test('a dir whose name is not ASCII gets the files', async (context) => {
+test('supports a non-ASCII data directory name', async (context) => {
   const folder = folderOf(context)
   await start(context, join(folder, 'données'), '--appenddirname', '日誌')
   assert.deepEqual(readdirSync(folder), ['données'])
@@ -155,7 +156,7 @@ test('a dir whose name is not ASCII gets the files', async (context) => {
   assert.ok(nodes[0]!.argv.includes('données/node-1'), nodes[0]!.argv.join(' '))
 })
 
-test('the files of the configuration and the password need not be ASCII', async (context) => {
+test('supports non-ASCII configuration and password files', async (context) => {
   const folder = folderOf(context)
   const write = (name: string, text: string): string => {
     writeFileSync(join(folder, name), text)

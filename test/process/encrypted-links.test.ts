@@ -1,6 +1,6 @@
 /*
- * Real nodes on a network that is not theirs: what a capture shows, what changed bytes do, and the rotation of the secret.
- * RELAY_S=600 lets the relay change bytes for ten minutes, as --thorough does.
+ * Tests real nodes on an untrusted network: packet capture, tampering, and secret rotation. RELAY_S=600 makes the relay
+ * tamper with traffic for ten minutes, as --thorough does.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -29,7 +29,7 @@ async function relayed(context: TestContext, flags: readonly string[], newMeddle
   return mesh
 }
 
-/** The findings of the doctor for one check, a line each. */
+/** Returns the doctor findings for one check, one per line. */
 async function doctor({ port }: MeshMember, check: string): Promise<string> {
   const response = await fetch(`http://127.0.0.1:${port + 2000}/cluster/doctor`, {
     headers: { authorization: 'Bearer local' },
@@ -40,7 +40,7 @@ async function doctor({ port }: MeshMember, check: string): Promise<string> {
   return findings.flatMap((one) => (one.check === check ? `${one.level} ${one.text}` : [])).join('\n')
 }
 
-/** Which telltale words does a capture hold, after writes, reads, a message, probes and busy notices? */
+/** Returns the marker strings found in a capture of writes, reads, a pub/sub message, probes and busy notices. */
 async function wordsCaptured(context: TestContext, flags: readonly string[]): Promise<string[]> {
   const paths: Buffer[][] = []
   const kinds = new Set<string>()
@@ -67,15 +67,15 @@ async function wordsCaptured(context: TestContext, flags: readonly string[]): Pr
   return words.filter((word) => paths.some((path) => Buffer.concat(path).includes(word)))
 }
 
-test('a capture of all bus traffic of three nodes without a secret holds keys, values and names', async (context) => {
+test('without a secret, captured bus traffic exposes keys, values and names', async (context) => {
   assert.equal((await wordsCaptured(context, [])).length, 6)
 })
 
-test('a capture of all bus traffic of three nodes with a secret holds no key, value or name', async (context) => {
+test('with a secret, captured bus traffic exposes no keys, values or names', async (context) => {
   assert.deepEqual(await wordsCaptured(context, ['--mesh-secret', OLD]), [])
 })
 
-test('a capture of all bus traffic of three nodes with tls-cluster holds no key, value or name', async (context) => {
+test('with tls-cluster, captured bus traffic exposes no keys, values or names', async (context) => {
   const files = new CertificateFiles(new Authority())
   assert.deepEqual(await wordsCaptured(context, ['--tls-cluster', 'yes', ...files.flags]), [])
 })
@@ -105,7 +105,7 @@ function meddler(isDue: (kind: 'tcp' | 'udp') => boolean): Meddler {
   }
 }
 
-/** A value proves that it belongs to its key, and that no byte of it has changed. */
+/** Builds a self-verifying value, so that corruption or a value under the wrong key is detected. */
 function signed(key: string, text: string): string {
   return (
     createHash('sha1')
@@ -114,7 +114,7 @@ function signed(key: string, text: string): string {
   )
 }
 
-test('a relay that flips, drops, repeats and swaps bytes changes no value and ends no node, and links heal', async (context) => {
+test('a relay that flips, drops, repeats and swaps bytes corrupts no value and crashes no node, and links recover', async (context) => {
   let isMeddling = false
   const counts = { tcp: 0, udp: 0, reads: 0 }
   const isDue = (kind: 'tcp' | 'udp') =>
@@ -167,7 +167,7 @@ test('a relay that flips, drops, repeats and swaps bytes changes no value and en
   assert.match(mesh.members.map(({ server }) => server.output).join(), /TLS integrity check failed/)
 })
 
-test('the secret of three nodes and an edge key are rotated under 5,000 operations per second, and none fails', async (context) => {
+test('rotating the mesh secret and an edge key at 5,000 operations per second fails no operation', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'hypercache-secret-'))
   context.after(() => rmSync(folder, { recursive: true }))
   const files = [0, 1, 2, 3].map((at) => join(folder, `secret-${at}`))

@@ -1,7 +1,9 @@
-/* Example outputs: what each example promises to print. */
+/*
+ * The expected output of each example.
+ */
 import assert from 'node:assert/strict'
 
-/** test/embedding/package.test.ts runs these with the installed package, examples.test.ts the others from the sources. */
+/** test/embedding/package.test.ts runs these against the installed package. examples.test.ts runs the rest from source. */
 export const PART_EXAMPLES = [
   'own-authenticator.ts',
   'own-codec.ts',
@@ -10,7 +12,7 @@ export const PART_EXAMPLES = [
   'five-members.ts',
 ]
 
-/** What the examples print, in this order; other lines may stand in between. */
+/** Expected lines, in order. Other lines may appear in between. */
 export const OUTPUTS: Readonly<Record<string, readonly RegExp[]>> = {
   'own-authenticator.ts': [
     /^read over RESP: 0$/,

@@ -1,5 +1,5 @@
 /*
- * Runs the examples as a reader would: they end by themselves, exit with 0, and print what they promise.
+ * Runs the examples as a reader would. Each must print its documented output and exit on its own with code 0.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -14,7 +14,7 @@ import { Launched } from './launched.ts'
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const DEADLINE_MS = 90_000
 const START_MS = 30_000
-/** From the last line of an example to its end: a client or a timer that was left open would keep it running. */
+/** Maximum time from an example's last output line to its exit. A leaked client or timer would keep it running. */
 const LINGER_MS_MAX = 10_000
 
 interface Outcome {
@@ -24,7 +24,7 @@ interface Outcome {
   readonly lingeredMs: number
 }
 
-/** Runs the command that stands in the head comment of the example. */
+/** Runs the command given in the example's header comment. */
 function runExample(name: string, port: number): Promise<Outcome> {
   const head = readFileSync(`${ROOT}examples/${name}`, 'utf8').split('*/')[0]!
   const argv = /node (--import tsx examples\/\S+)$/m.exec(head)?.[1]?.split(' ') ?? []
@@ -56,7 +56,7 @@ test('each example is listed in examples/README.md, and has an output to test', 
   assert.deepEqual(Object.keys(OUTPUTS).sort(), files)
 })
 
-test('each example prints what it promises, and ends by itself', { timeout: 400_000 }, async (context) => {
+test('each example prints its documented output and exits on its own', { timeout: 400_000 }, async (context) => {
   const port = await freePorts(3)
   const mesh = new Launched(['mesh', '--port', String(port), '--bind', '127.0.0.1'])
   try {

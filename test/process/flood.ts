@@ -1,8 +1,8 @@
 /*
- * Flood: a process that floods a server. It opens connections, writes requests as fast as the sockets accept them,
- * and never reads a reply. Arguments: port, connections. Runs until it is killed.
+ * Floods a server: opens connections, writes requests as fast as the sockets accept them, and never reads a reply.
+ * Arguments: port, connections. Runs until killed.
  *
- * It is a separate process, so that the clients of the test are not slowed by the flood.
+ * It runs as a separate process so that the flood does not slow down the test's own clients.
  */
 import net from 'node:net'
 import { encodeRequest } from '../support/reply.ts'

@@ -1,6 +1,6 @@
 /*
- * Three nodes that start at the same moment: every write of their clients gets OK from the beginning. `npm run kpi --
- * --only starts` does the same twenty times, beside busy processes.
+ * Starts three nodes simultaneously and checks that every client write succeeds from the start. `npm run kpi -- --only
+ * starts` repeats this 20 times under CPU contention.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -1,9 +1,9 @@
 /*
- * Fresh meshes: nodes that start at the same moment with the same seeds, and clients that write through each node as
- * soon as it accepts them.
+ * Starts several nodes simultaneously with the same seeds, and writes through each node as soon as it accepts
+ * connections.
  *
- * A node that logs "ready" promises to serve. So every write is recorded with its time and its reply, also those
- * before any node was ready, and the log shows when each node was.
+ * A node that logs "ready" must serve requests. Failed writes are recorded with their time and reply, and classified by
+ * whether they were sent before or after the first node was ready.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { freePort } from '../support/child-server.ts'
@@ -30,7 +30,7 @@ export interface FreshStart {
   readonly output: readonly string[]
 }
 
-/** `seedsOf`: the seeds of the node with that number, given the bus addresses of all nodes. */
+/** `seedsOf` returns the seeds for node `index`, given the bus addresses of all nodes. */
 export async function freshStart(
   count: number,
   seedsOf: (buses: readonly string[], index: number) => readonly string[],
@@ -115,7 +115,7 @@ class Tally {
     this.#startMs = startMs
   }
 
-  /** Writes one after the other, to keys of all slots. */
+  /** Writes sequentially to keys across all slots. */
   async write(node: FreshNode): Promise<void> {
     let socket: RespSocket | undefined
     while (!this.isOver) {

@@ -1,5 +1,5 @@
 /*
- * Freezes from shorter than a failover to longer than the removal of the node.
+ * Freezes the primary for durations ranging from less than a failover to more than the eviction timeout.
  */
 import test from 'node:test'
 import { assertFreezesUndoNothing } from './frozen-primary.ts'

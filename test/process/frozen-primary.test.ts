@@ -1,9 +1,10 @@
 /*
- * The long tier repeats this with twenty freezes (frozen-primary-long.test.ts).
+ * Checks that freezing and resuming a primary loses no writes. The long tier repeats this with 20 freezes
+ * (frozen-primary-long.test.ts).
  */
 import test from 'node:test'
 import { assertFreezesUndoNothing } from './frozen-primary.ts'
 
-test('a frozen primary undoes no acknowledged write, and brings no deleted key back', async () => {
+test('a frozen primary undoes no acknowledged write and resurrects no deleted key', async () => {
   await Promise.all([assertFreezesUndoNothing([4000], false), assertFreezesUndoNothing([4000], true)])
 })

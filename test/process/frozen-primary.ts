@@ -1,6 +1,6 @@
 /*
- * Freezes the primary of a default mesh of real processes again and again, while ioredis writes through a healthy node with its
- * default retries.
+ * Repeatedly freezes the primary of a default multi-process mesh while ioredis, with its default retries, writes
+ * through a healthy node.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -10,10 +10,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { MeshProcesses, until } from '../support/mesh-processes.ts'
 
-/** A node that was frozen for long is removed, and has to join again. */
+/** A node that is frozen for too long is removed and has to rejoin. */
 const REJOIN_MS = 60_000
 
-/** Sends a write that the frozen primary never answers, and then a later one to the same key. */
+/** Sends a write that stalls at the frozen primary, then a second write to the same key. */
 async function overwrite(port: number, key: string, later: 'set' | 'del'): Promise<void> {
   const client = new Redis(port, '127.0.0.1')
   client.on('error', () => {})
@@ -34,7 +34,7 @@ async function freezeOnce(mesh: MeshProcesses, round: number, frozenMs: number):
     overwrite(replica!.port, `del:${round}`, 'del'),
     sleep(frozenMs).then(() => primary!.thaw()),
   ])
-  // Once the thawed node has committed a write, it has read everything that waited in its sockets.
+  // Once the thawed node has committed a write, it has drained everything buffered in its sockets.
   await until(primary!, ['SET', 'thawed', String(round)], ({ value }) => value === 'OK')
   await mesh.formed(3, REJOIN_MS)
 }

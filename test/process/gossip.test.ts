@@ -1,8 +1,8 @@
 /*
- * Five processes over UDP and TCP on loopback: one mesh over one seed, a pause without consequences, a death that all
- * agree on, a rejoin as a new process, and a leave.
+ * Runs five gossip processes over loopback UDP and TCP. They join through one seed, tolerate a pause, agree on a
+ * failure, and handle a rejoin and a leave.
  *
- * The simulator runs the same story a thousand times; this test runs it once with real processes, sockets and
+ * The simulator runs the same scenario a thousand times. This test runs it once with real processes, sockets and
  * signals.
  */
 import assert from 'node:assert/strict'
@@ -11,7 +11,7 @@ import { GossipProcess, type MemberEvent } from '../support/gossip-process.ts'
 
 const DEATH = ['peer_suspect', 'peer_dead', 'member_downed', 'member_removed', 'peer_evicted']
 
-/** The events from now on. */
+/** Records each member's current event log position, so that later checks see only new events. */
 function marks(members: readonly GossipProcess[]): Map<GossipProcess, number> {
   return new Map(members.map((one) => [one, one.events.length]))
 }
@@ -74,7 +74,7 @@ async function leavesForAll(leaver: GossipProcess, others: readonly GossipProces
   }
 }
 
-test('five processes form a mesh over one seed, tolerate a pause, evict a killed member, and let it rejoin', {
+test('five processes form a mesh through one seed, tolerate a pause, evict a killed member, and let it rejoin', {
   timeout: 120_000,
 }, async (t) => {
   t.after(() => GossipProcess.endAll())

@@ -1,6 +1,6 @@
 /*
- * Heap beside a thread: a process that starts a thread, as a node of a mesh does. It works before it hears that the thread runs, and
- * again later. It prints by what factor its space for young objects has grown.
+ * Test process that starts a worker thread, as a mesh node does, and allocates both before and after the worker's
+ * 'online' event. Prints the growth factor of V8's young generation.
  */
 import { once } from 'node:events'
 import { setImmediate } from 'node:timers/promises'
@@ -19,14 +19,16 @@ function youngBytesAfterWork(): number {
 
 limitHeapGrowth()
 const bytes = youngBytesAfterWork()
-// A collection in the turn in which the thread gets its heap could double the space once. An empty space needs none.
+// A GC in the event loop iteration in which the worker's heap is created could double the young generation once. Empty
+// it first so that no GC is needed.
 collectGarbage()
 await setImmediate()
 const hasHeap = new Int32Array(new SharedArrayBuffer(4))
 const code =
   "const { workerData } = require('node:worker_threads'); workerData[0] = 1; Atomics.notify(workerData, 0)"
 const online = once(new Worker(code, { eval: true, execArgv: [], workerData: hasHeap }), 'online')
-// The process hears of the thread in the next tick. The next turn begins with its timers, and reads the messages of the thread after them.
+// The process's 'worker' event fires on the next tick. The next event loop iteration runs timers before it reads the
+// worker's messages.
 await new Promise((resolve) => process.nextTick(resolve))
 setTimeout(youngBytesAfterWork, 1)
 Atomics.wait(hasHeap, 0, 0)

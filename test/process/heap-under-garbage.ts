@@ -1,9 +1,8 @@
 /*
- * Heap under garbage: a process whose garbage lives for a while. It prints the ratio of its largest heap to the live
- * data.
+ * Test process that produces medium-lived garbage and prints the ratio of peak heap usage to live data.
  *
- * Objects that survive two young-generation collections are freed only by a full collection, so the heap grows until
- * V8 starts one.
+ * Objects that survive two young-generation collections are freed only by a full collection, so the heap grows until V8
+ * starts one.
  */
 import v8 from 'node:v8'
 import vm from 'node:vm'

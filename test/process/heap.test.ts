@@ -9,11 +9,11 @@ import { systemPorts } from '../../src/process/system.ts'
 import { startOurNode } from '../support/our-node.ts'
 
 /**
- * The live data, half as much again, the young generation, and the live part of the garbage. By default V8 grows to
- * four times the live data and more.
+ * Maximum ratio of heap size to live data. Allows for 50% growth, the young generation, and temporary objects that are
+ * still live. By default V8 grows to four times the live data or more.
  */
 const TIMES_MAX = 3.2
-/** For one client: the records of its subscriptions are garbage once it has unsubscribed. */
+/** Channels per client. The subscription records become garbage once the client unsubscribes. */
 const CHANNELS = 50_000
 
 function printed(child: string): unknown {
@@ -26,7 +26,7 @@ test('longer-lived garbage is collected before the heap is three times as large 
   assert.ok(times > 1 && times < TIMES_MAX, `${times} times`)
 })
 
-test('the space for young objects keeps its size while a thread starts, and after that', () => {
+test('the young generation keeps its size during and after worker thread startup', () => {
   assert.equal(printed('heap-beside-thread.ts'), 1)
 })
 

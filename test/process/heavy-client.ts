@@ -1,9 +1,9 @@
 /*
- * Heavy client: a client for replies of many megabytes. It collects chunks until the reply to a marker request has
- * arrived, and only then parses them, once.
+ * A client for multi-megabyte replies. It buffers chunks until the reply to a marker request arrives, then parses them
+ * in one pass.
  *
- * The ordinary test client parses bytes as they arrive. For a reply with half a million elements that would measure
- * the client. Send one request at a time.
+ * The regular test client parses incrementally, which would dominate the timing of a reply with half a million
+ * elements. Supports one request at a time.
  */
 import net from 'node:net'
 import { type Argument, encodeRequest, type Reply, ReplyParser } from '../support/reply.ts'

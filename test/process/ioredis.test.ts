@@ -118,7 +118,7 @@ async function waiting(client: Client, other: Client): Promise<void> {
   assert.equal(await other.blpop('queue', 0.01), null)
 }
 
-test('values, pipelines, transactions, scans, waiting and messages', { timeout: 60_000 }, async (context) => {
+test('values, pipelines, transactions, scans, blocking commands and pub/sub', { timeout: 60_000 }, async (context) => {
   await attended({}, async ({ server, witness }) => {
     for (const { name, open } of EDITIONS) {
       await context.test(name, { timeout: 20_000 }, async () => {
@@ -159,7 +159,7 @@ test('a client with a password, a name and another database', { timeout: 60_000 
 
 test('every version of the client reconnects after a restart of the node', { timeout: 60_000 }, async () => {
   const first = await startOurNode()
-  // Without a limit of retries: by default they stop after a second, and a busy machine starts a node more slowly.
+  // Retry without limit. By default retries stop after a second, and a node can take longer to start on a busy machine.
   const clients = EDITIONS.map(({ open }) => open(first.port, { maxRetriesPerRequest: null }))
   for (const client of clients) assert.equal(await client.set('key', 'value'), 'OK')
   await first.stop()

@@ -1,9 +1,8 @@
 /*
- * Launched command: runs the hypercache command as a shell would, with any arguments and environment, and records its
- * output and exit code.
+ * Runs the hypercache command with arbitrary arguments and environment, and records its output and exit code.
  *
- * test/support/child-server.ts requires a server that replies. This one accepts any result, because some tests are
- * about a command that refuses to start. The process ends with its test.
+ * Unlike test/support/child-server.ts, it does not require the server to come up, because some tests check that the
+ * command refuses to start. The child is killed when the test process exits.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { eventually } from '../support/eventually.ts'
@@ -24,7 +23,7 @@ export class Launched {
 
   constructor(argv: readonly string[], environment: Readonly<Record<string, string>> = {}) {
     const inherited = Object.entries(process.env).filter(([name]) => !/^HYPERCACHE_/.test(name))
-    // A single node unless the test says otherwise: its bus port may be in use.
+    // Default to standalone, since the bus port may be in use.
     const env = { ...Object.fromEntries(inherited), HYPERCACHE_MESH: 'no', ...environment }
     const child = spawn(process.execPath, [...nodeCommand(), ...argv], {
       env,
@@ -47,7 +46,7 @@ export class Launched {
     return this.#isOver
   }
 
-  /** A connection, as soon as a server accepts it. */
+  /** Retries until the server accepts a connection. */
   async connect(port: number, host = '127.0.0.1'): Promise<RespSocket> {
     let socket: RespSocket | undefined
     await eventually(`somebody listens on ${port}`, async () => {

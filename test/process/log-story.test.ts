@@ -14,7 +14,7 @@ const LOGGED_MS = 60_000
 const SAME_SECRET =
   'Give all nodes the same --mesh-secret (on one machine, and without one, the same --requirepass), --mesh-name and --tls-cluster.'
 
-/** The sentences of the node's log, without times. */
+/** Returns the node's log messages, without times. */
 function story({ server }: MeshMember): string[] {
   const lines = server.output.split('\n').filter((line) => line.startsWith('{') && line.endsWith('}'))
   return lines.map((line) => String(JSON.parse(line).msg).replace(/\b[\d.]+ (?:s|min)\b/g, '_ s'))
@@ -68,7 +68,7 @@ test('for a killed node, a frozen node and a lost majority the log names nodes a
   })
 })
 
-test('both nodes log why a node with another secret, or of another machine without one, is refused', {
+test('both nodes log why a peer with a different secret, or a remote peer without one, is refused', {
   timeout: 120_000,
 }, async (context) => {
   const network = namespacesFor(context, 4)

@@ -1,4 +1,6 @@
-/* A node goes on answering while a long script runs, and the script is as atomic as a short one. */
+/*
+ * Checks that a node stays responsive during a long script, and that long scripts are as atomic as short ones.
+ */
 import assert from 'node:assert/strict'
 import test, { after, before, beforeEach } from 'node:test'
 import type { ChildServer } from '../support/child-server.ts'
@@ -38,7 +40,7 @@ const ENDLESS_SCRIPTS = {
 }
 
 for (const [name, script] of Object.entries(ENDLESS_SCRIPTS)) {
-  test(`SCRIPT KILL from a new connection ends ${name}`, PATIENCE, async () => {
+  test(`SCRIPT KILL from a new connection aborts ${name}`, PATIENCE, async () => {
     const digest = await text(other, 'DEBUG', 'DIGEST')
     runner.command('EVAL', script, '0')
     runner.command('ECHO', 'behind')
@@ -89,7 +91,7 @@ test('a script of 10 MB runs', PATIENCE, async () => {
   assert.equal(await text(runner, 'EVAL', `return #'${'x'.repeat(1e7)}'`, '0'), '10000000')
 })
 
-test('a script that has written cannot be killed, and no command of it runs twice', PATIENCE, async () => {
+test('a script that has written cannot be killed, and none of its commands runs twice', PATIENCE, async () => {
   const script = `
     local random = math.random(1e9)
     redis.call('rpush', 'log', random) redis.call('set', 'short', 'lives', 'px', 1)
@@ -104,7 +106,7 @@ test('a script that has written cannot be killed, and no command of it runs twic
 })
 
 test(
-  'a transaction goes on after its long scripts, and blocked clients wait for its end',
+  'a transaction continues after its long scripts, and blocked clients wait until it completes',
   PATIENCE,
   async () => {
     const blocked = await server.connect()
@@ -131,7 +133,7 @@ test(
   },
 )
 
-test('a transaction that meets a busy script is discarded', PATIENCE, async () => {
+test('a transaction sent during a busy script is discarded', PATIENCE, async () => {
   runner.command('EVAL', ENDLESS, '0')
   await untilBusy(other)
   assert.equal(await text(other, 'MULTI'), 'OK')
@@ -141,7 +143,7 @@ test('a transaction that meets a busy script is discarded', PATIENCE, async () =
   await runner.next()
 })
 
-test('a script ends its work when its client has disconnected', PATIENCE, async () => {
+test('a script runs to completion after its client disconnects', PATIENCE, async () => {
   const leaving = await server.connect()
   leaving.command('EVAL', `redis.call('incr', 'left') ${untilBusyReplies(3)} redis.call('incr', 'left')`, '0')
   await untilBusy(other)
@@ -178,7 +180,7 @@ test('a long function whose commands depend on library state ends in an error', 
   assert.match(await text(runner, 'FCALL', 'count', '0'), /called different commands when it was rerun/)
 })
 
-test('before the threshold other clients wait, and never see half of a script', PATIENCE, async () => {
+test("below the busy threshold, other clients wait and never see a script's partial writes", PATIENCE, async () => {
   await runner.call('CONFIG', 'SET', 'lua-time-limit', '0')
   await runner.call('SET', 'sum', '0')
   // More replies than the journal holds: the script moves to the thread, however fast the machine is.
@@ -189,7 +191,7 @@ test('before the threshold other clients wait, and never see half of a script', 
   await runner.call('CONFIG', 'SET', 'lua-time-limit', '10')
 })
 
-test('SHUTDOWN NOSAVE ends a node whose script cannot be killed', PATIENCE, async () => {
+test('SHUTDOWN NOSAVE stops a node whose script cannot be killed', PATIENCE, async () => {
   runner.command('EVAL', `redis.call('set', 'k', 'v') ${ENDLESS}`, '0')
   await untilBusy(other)
   other.command('SHUTDOWN', 'NOSAVE')

@@ -1,13 +1,18 @@
-/* Long scripts: scripts that leave the main thread on any machine, and the steps that tests of them share. */
+/*
+ * Scripts that run long enough to move off the main thread on any machine, and shared helpers for their tests.
+ */
 import assert from 'node:assert/strict'
 import type { Argument, Reply } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
 
 export const ENDLESS = 'while true do end'
-/** A test that cannot end has found a defect. */
+/** A test that hits this timeout has found a bug. */
 export const PATIENCE = { timeout: 120_000 }
 
-/** Runs until `count` requests have got -BUSY since CONFIG RESETSTAT. So the test ends the script, and not a clock. */
+/**
+ * Returns a script that runs until `count` requests have received -BUSY since CONFIG RESETSTAT, so the test, rather
+ * than a timer, controls when it ends.
+ */
 export function untilBusyReplies(count: number): string {
   return `
     local function busy() return tonumber(redis.call('info', 'errorstats'):match('BUSY:count=(%d+)') or 0) end

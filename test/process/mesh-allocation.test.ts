@@ -1,6 +1,7 @@
 /*
- * A command allocates no object at any node of a mesh: not at its coordinator, not at the primary, not at a replica. A turn and a frame
- * do, because node:net makes objects for each write. So the test compares long pipelines with as many short ones.
+ * Checks that a command allocates no objects on the coordinator, primary or replicas. Each request batch and frame does
+ * allocate, because node:net creates objects for every write, so the test compares long pipelines with an equal number
+ * of short ones.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -10,15 +11,15 @@ import { encodeRequest } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
 
 const COUNTER = fileURLToPath(new URL('../support/allocation-counter.cjs', import.meta.url))
-/** The smallest thing that V8 allocates: a number that is no small integer. */
+/** The smallest V8 allocation: a heap number (any number that is not a Smi). */
 const NUMBER_BYTES = 16
 const [SHORT, LONG] = [10, 400]
 const TURNS = 40
-/** Code that V8 has not optimised yet allocates all such numbers. */
+/** Unoptimized code boxes every non-Smi number, so warm-up rounds are needed. */
 const [ROUNDS_MIN, ROUNDS_MAX] = [5, 100]
 const VALUE = 'v'.repeat(100)
 
-/** A time and a version are such numbers. They are allocated where they are passed to a function that V8 has not inlined. */
+/** Timestamps and versions are not Smis. They are boxed when passed to a function that V8 has not inlined. */
 const COMMANDS: readonly (readonly [words: readonly string[], numbers: number])[] = [
   [['SET', VALUE], 1],
   [['GET'], 0],
@@ -38,7 +39,7 @@ async function allocatedBytes({ server }: MeshMember): Promise<number> {
   }
 }
 
-/** What each node allocates for one turn. */
+/** Returns the bytes each node allocates for one pipeline. */
 async function bytesOfTurn(
   { members }: MeshProcesses,
   client: RespSocket,
@@ -53,7 +54,7 @@ async function bytesOfTurn(
   return (await Promise.all(members.map(allocatedBytes))).map((bytes) => bytes / TURNS)
 }
 
-test('GET and SET allocate no object at any node, at whichever node they enter', {
+test('GET and SET allocate no objects on any node, whichever node coordinates them', {
   timeout: 180_000,
 }, async (t) => {
   const mesh = await MeshProcesses.start(3, [], [], {
@@ -63,7 +64,7 @@ test('GET and SET allocate no object at any node, at whichever node they enter',
   for (const entry of (await mesh.byRank()).slice(0, 2)) {
     const client = await entry.connect()
     t.after(() => client.destroy())
-    // The length of such a value once turned all positions in readers and writers into floats, for good.
+    // Regression: the length of a large value once turned all reader and writer offsets into floats permanently.
     await client.call('SET', 'long', VALUE.repeat(1000))
     await client.call('GET', 'long')
     for (const [[name, ...rest], numbers] of COMMANDS) {

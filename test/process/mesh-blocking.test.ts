@@ -133,10 +133,10 @@ test('clients can block at any node on keys of any other', { timeout: 90_000 }, 
       'waiter, primary and pusher are at three nodes, and the first waiter is served first',
       () => threeNodesTakePart(mesh),
     )
-    await context.test('timeouts, CLIENT UNBLOCK and clients that leave end their waits', () =>
+    await context.test('timeouts, CLIENT UNBLOCK and disconnects unblock clients', () =>
       timesEnd(mesh),
     )
-    await context.test('ioredis and node-redis wait as they do with Redis', () => clientsOfAllKindsWait(mesh))
+    await context.test('ioredis and node-redis block as they do with Redis', () => clientsOfAllKindsWait(mesh))
   })
 })
 
@@ -161,7 +161,7 @@ test('clients blocked on keys of a killed primary are served by the next one', {
   })
 })
 
-test('a stream with its group and its blocked readers outlives the kill of every node in turn', {
+test('a stream, its consumer group and its blocked readers survive killing every node in turn', {
   timeout: 120_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
@@ -206,7 +206,7 @@ test('a stream with its group and its blocked readers outlives the kill of every
   })
 })
 
-test('clients blocked at a frozen primary are disconnected, and it pops nothing when it continues', {
+test('clients blocked on a frozen primary are disconnected, and it pops nothing after resuming', {
   timeout: 90_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
@@ -215,7 +215,7 @@ test('clients blocked at a frozen primary are disconnected, and it pops nothing 
     const waiting = await begin(entry, key, 'BLPOP', key, '0')
     const brief = await begin(entry, key, 'BLPOP', `{${key}}none`, '1')
     actor.freeze()
-    // A primary that is cut off looks the same, and may have popped.
+    // This is indistinguishable from a partitioned primary, which may have popped an element.
     for (const one of [waiting, brief]) assert.equal(show(await one.next(PATIENT_MS)), '(closed)')
     const reconnected = await begin(entry, key, 'BLPOP', key, '0')
     await push(pusher, key, 'one', 'two')

@@ -19,7 +19,7 @@ async function order(member: MeshMember, ...words: string[]): Promise<void> {
 const LANES = [0, 1, 2, 3, 4, 5]
 const ROUNDS = 100
 
-/** Increments a counter repeatedly; returns how many increments were confirmed, and how many had an unknown outcome. */
+/** Increments a counter repeatedly. Returns how many increments were acknowledged and how many had an unknown outcome. */
 async function count(member: MeshMember, key: string): Promise<{ done: number; open: number }> {
   let client = await member.connect()
   const outcome = { done: 0, open: 0 }

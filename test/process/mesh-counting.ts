@@ -1,16 +1,16 @@
 /*
- * Counting clients: each increments its own counter through one node, again and again, and remembers the replies.
+ * Clients that each repeatedly increment their own counter through one node and track the replies.
  *
- * The final value must include all acknowledged increments, and may include those without a clear refusal. Any other
- * value means a lost or an invented write. After a closed connection ioredis sends its unanswered requests again, and the first
- * attempt may have counted too.
+ * The final value must include all acknowledged increments and may include those with an unknown outcome. Any other
+ * value indicates a lost or spurious write. After a disconnect, ioredis resends pending requests, and the first attempt
+ * may also have been applied.
  */
 import assert from 'node:assert/strict'
 import { Redis } from 'ioredis'
 import type { MeshMember } from '../support/mesh-processes.ts'
 
 const ANSWER_MS = 15_000
-/** Refused without effect. */
+/** Errors that guarantee the write had no effect. */
 const CLEAR_NO = /^(NOREPLICAS|CLUSTERDOWN|TRYAGAIN)/
 
 export class Counting {
@@ -27,7 +27,7 @@ export class Counting {
   readonly #workers: Promise<void>[]
   #isStopped = false
 
-  /** `pauseMs`: between two increments of one counter. */
+  /** `pauseMs` is the delay between increments of one counter. */
   constructor(member: MeshMember, keyCount: number, pauseMs: number) {
     this.keys = Array.from({ length: keyCount }, (_, i) => `counter:${i}`)
     this.#acknowledged = this.keys.map(() => 0)
@@ -77,7 +77,7 @@ export class Counting {
     this.#client.disconnect()
   }
 
-  /** The time from that moment to the first success on any of these counters. */
+  /** Time from `momentMs` to the first success on any of these counters. */
   firstSuccessAfterMs(momentMs: number, keys: readonly string[]): number {
     const firsts = keys.map((key) => {
       const first = this.#successMs[this.keys.indexOf(key)]!.find((ms) => ms > momentMs)
@@ -87,8 +87,8 @@ export class Counting {
   }
 
   /**
-   * The longest time without a success on any of these counters since that moment. A reply that was in flight then
-   * does not count. Call it after each counter has continued.
+   * The longest interval without a success on any one of these counters since `sinceMs`. A reply already in flight at
+   * that time does not mask the gap. Call this only after every counter has resumed.
    */
   longestGapMs(sinceMs: number, keys: readonly string[]): number {
     const gaps = keys.flatMap((key) => {
@@ -110,7 +110,7 @@ export class Counting {
     return `${this.successCount} done, ${this.failureCount} failed ${JSON.stringify([...this.failures])}`
   }
 
-  /** Reads every counter at this node. */
+  /** Reads every counter through this node and asserts that it is in the expected range. */
   async assertAllCounted(member: MeshMember): Promise<void> {
     const client = await member.connect()
     for (const [i, key] of this.keys.entries()) {

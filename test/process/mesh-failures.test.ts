@@ -24,7 +24,7 @@ import { Counting } from './mesh-counting.ts'
 import { keysActedForBy } from './primaries.ts'
 
 const COUNTERS = 60
-/** About a thousand increments a second. Without a pause the load would take all processor time that the machine has. */
+/** About 1000 increments per second. Without a pause, the load would saturate the CPU. */
 const PAUSE_MS = 50
 const WRITE_ROUNDS_MAX = 100
 const KEY_COUNT = 2000
@@ -150,7 +150,7 @@ function writable(member: MeshMember, key: string): Promise<void> {
   return until(member, ['SET', key, 'x'], ({ value }) => value === 'OK')
 }
 
-test('each consistency level keeps its promise with one node of three gone, and with two', {
+test('each consistency level keeps its guarantee with one and with two of three nodes down', {
   timeout: 120_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {

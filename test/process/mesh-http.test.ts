@@ -1,6 +1,7 @@
 /*
- * Keys as JSON over HTTP in a mesh of real processes: any node serves all keys at the requested level, also while one
- * node is dead and after its return; copies are accepted by version; other programs do no harm.
+ * Tests the JSON item API on a mesh of real processes. Any node serves any key at the requested consistency level,
+ * including while a node is down and after it returns. Copies are accepted by version, and invalid requests are
+ * harmless.
  */
 import assert from 'node:assert/strict'
 import net from 'node:net'
@@ -23,7 +24,7 @@ import { show } from '../support/reply.ts'
 const TOKEN = 'the-token-of-this-mesh'
 const KEYS = Array.from({ length: 30 }, (_, i) => Buffer.from([0xff, i]))
 
-/** The HTTP port of one node, with promises. */
+/** A promise-based HTTP client for one node. */
 class Caller {
   readonly #items: HttpItems
 

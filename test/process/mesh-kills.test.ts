@@ -1,7 +1,6 @@
 /*
- * One failure after the other, under load: each node is killed in turn, and one is frozen in between. Afterwards
- * every node has what clients were told, for every type of key. This is a short soak test with a fixed order of
- * failures.
+ * A short soak test with a fixed failure sequence. Under load, each node is killed in turn, with one freeze in between.
+ * Afterward every node must have all acknowledged writes, for every data type.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -19,7 +18,10 @@ import { Prng, seedOfRun } from '../support/prng.ts'
 const KEYS = 3000
 const RATE = 1000
 const DOWN_MS = 1000
-/** The freeze alone blocks the keys of its node for two of about thirty seconds: all keys, or a third if the mesh is spread. */
+/**
+ * The freeze alone blocks that node's keys for 2 s out of about 30 s: all keys in single-primary mode, a third in
+ * sharded mode.
+ */
 const FAILED_SHARE_MAX = { together: 0.2, spread: 0.1 }
 const WHOLE_MS = 30_000
 
@@ -51,7 +53,7 @@ for (const placement of PLACEMENTS)
       const workload = new Workload(ledger, mesh.members, RATE)
       try {
         workload.start()
-        // If the mesh is together, each of the first five failures hits the primary, and the last one a replica.
+        // In single-primary mode, the first five failures hit the primary and the last one hits a replica.
         const [a, b, c] = await mesh.primaryAndReplicas()
         for (const accident of [kill(a), kill(b), freeze(c), kill(c), kill(a), kill(c)]) {
           await accident(mesh)

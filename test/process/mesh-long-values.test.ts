@@ -12,7 +12,7 @@ import type { RespSocket } from '../support/resp-socket.ts'
 const LENGTH = 72 * 1024 * 1024
 const PATIENCE_MS = 60_000
 const AGAIN_MS = 500
-/** The limits of Redis; the defaults of this server are for usual values. */
+/** Use Redis's limits, because our defaults are sized for typical values. */
 const FLAGS = ['--client-query-buffer-limit', '1gb', '--client-output-buffer-limit', 'normal 0 0 0']
 
 /** A value in which no two parts are equal. */
@@ -42,8 +42,8 @@ function readValue(port: number, key: string): Promise<Buffer> {
 }
 
 /**
- * On a busy machine the outcome of such a write may be unknown, or there is no room for it yet: a SET can be
- * repeated.
+ * Retries the SET, which is idempotent. On a busy machine, a write this large may have an unknown outcome or be refused
+ * by backpressure.
  */
 async function written(client: RespSocket, key: string, value: Buffer): Promise<unknown> {
   for (let tries = 1; ; tries++) {

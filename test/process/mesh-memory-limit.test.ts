@@ -1,6 +1,7 @@
 /*
- * Three nodes with `maxmemory 128mb`, as in containers of 512 MB: short requests for huge replies, large function libraries, and
- * many readers of one large value end no node, and other clients see no error. An endless script loses no key.
+ * Runs three nodes with `maxmemory 128mb`, as in 512 MB containers. Small requests with huge replies, large function
+ * libraries, and many readers of one large value must not crash a node or cause errors for other clients. A runaway
+ * script must not lose keys.
  */
 import assert from 'node:assert/strict'
 import net from 'node:net'
@@ -13,7 +14,7 @@ import { encodeRequest } from '../support/reply.ts'
 const MB = 2 ** 20
 const OPTIONS = { timeout: 180_000 }
 
-/** Runs the scene with the owners of the key `k`, the primary first, while a client of each node writes and reads. */
+/** Runs the scenario with the owners of key `k` (primary first), while one client per node writes and reads. */
 function withSmallNodes(t: TestContext, scene: (owners: MeshMember[]) => Promise<void>): Promise<void> {
   return withMesh(3, ['--maxmemory', '128mb'], async (mesh) => {
     const watcher = new MemoryWatcher(mesh, 512 * MB)
@@ -58,7 +59,7 @@ function read({ port }: MeshMember, ...requests: string[]): Promise<{ head: stri
   })
 }
 
-test('short requests for huge replies end no node', OPTIONS, (t) =>
+test('small requests with huge replies crash no node', OPTIONS, (t) =>
   withSmallNodes(t, async (owners) => {
     const value = 'v'.repeat(MB)
     const stream = [
@@ -91,7 +92,7 @@ test('short requests for huge replies end no node', OPTIONS, (t) =>
   }),
 )
 
-test('200 clients of another node read one value of 4 MB twice, and end no node', OPTIONS, (t) =>
+test('200 clients read a 4 MB value twice through another node without crashing any node', OPTIONS, (t) =>
   withSmallNodes(t, async (owners) => {
     await read(owners[0]!, `SET k ${'v'.repeat(4 * MB)}`)
     const results = await Promise.all(Array.from({ length: 200 }, () => read(owners[2]!, 'GET k', 'GET k')))
@@ -100,7 +101,7 @@ test('200 clients of another node read one value of 4 MB twice, and end no node'
   }),
 )
 
-test('libraries that keep much memory, or compile for long, end no node', OPTIONS, (t) =>
+test('libraries that retain a lot of memory or compile slowly crash no node', OPTIONS, (t) =>
   withSmallNodes(t, async (owners) => {
     const clients = await Promise.all(owners.map((member) => member.connect()))
     const library = (name: string, code: string): string =>
@@ -126,7 +127,7 @@ test('libraries that keep much memory, or compile for long, end no node', OPTION
   }),
 )
 
-test('an endless script that has written is sent ten times, and no key is lost', OPTIONS, () =>
+test('running a runaway write script ten times loses no keys', OPTIONS, () =>
   withMesh(3, ['--maxmemory', '128mb'], async (mesh) => {
     const watcher = new MemoryWatcher(mesh, 512 * MB)
     const clients = await Promise.all(mesh.members.map((member) => member.connect()))

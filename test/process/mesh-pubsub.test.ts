@@ -267,7 +267,7 @@ test('a message published at any of three nodes reaches subscribers at every nod
     await context.test('node-redis, plain and cluster', () => nodeRedisHears(mesh))
     if (hasRealRedis()) await context.test('redis-cli', () => redisCliHears(mesh))
     await context.test('messages are counted, and none was lost', () => messagesAreCounted(mesh))
-    await context.test('heartbeats and events of members are messages', () => membersAreSeen(mesh))
+    await context.test('heartbeats and membership events are published as messages', () => membersAreSeen(mesh))
   })
 })
 

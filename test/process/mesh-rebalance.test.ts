@@ -1,4 +1,5 @@
-// Nodes that join and leave under load: every key stays readable and writable, and no confirmed write is lost.
+// Checks that every key stays readable and writable, and no acknowledged write is lost, while nodes join and leave
+// under load.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -15,7 +16,7 @@ import type { RespSocket } from '../support/resp-socket.ts'
 
 const KEYS = 3000
 const PORTION = 200
-/** Without a pause the clients would take all processor time that the machine has. */
+/** Without a pause, the clients would saturate the CPU. */
 const PAUSE_MS = 5
 
 async function fill(member: MeshMember): Promise<void> {

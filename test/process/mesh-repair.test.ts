@@ -1,5 +1,5 @@
 /*
- * A node loses keys without a trace: comparisons restore them, and hardly anything else is sent.
+ * Checks that anti-entropy restores keys that a node has silently lost, while transferring little else.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -42,8 +42,8 @@ async function transferred(mesh: MeshProcesses): Promise<{ repaired: number; arr
     const figures = figuresOf(await client.call('MESH', 'INFO'))
     const pushed = Number(figures.get('mesh_repair_keys_pushed'))
     sums.repaired += Number(figures.get('mesh_repair_keys_pulled')) + pushed
-    // This counts all pulls, also those of repair, and the pushes of a primary that claims a slot again, as on a busy
-    // machine.
+    // Counts all pulls, including repair pulls, and pushes from a primary that reclaims a slot, which can happen on a
+    // busy machine.
     sums.arrived += Number(figures.get('mesh_rebalance_keys_in')) + pushed
     sums.arrived += Number(figures.get('mesh_rebalance_keys_pushed'))
     client.destroy()
@@ -52,7 +52,7 @@ async function transferred(mesh: MeshProcesses): Promise<{ repaired: number; arr
 }
 
 test(
-  'MESH REPAIR repairs owners that differ in one of a hundred keys, and sends hardly more than these keys',
+  'MESH REPAIR fixes owners that differ in 1% of keys, and transfers little more than those keys',
   {
     timeout: 120_000,
   },

@@ -1,5 +1,6 @@
 /*
- * Scripts and functions in a mesh of real processes: every node knows them, and a long script neither splits nor stops the mesh.
+ * Tests scripts and functions on a mesh of real processes. They propagate to every node, and a long script neither
+ * partitions nor halts the mesh.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -16,7 +17,7 @@ const library = (name: string, result: string): string =>
 
 type Three<T> = [T, T, T]
 
-/** A client of each node, and for each node a tag of which it is the primary. */
+/** Returns a client for each node, and for each node a hash tag for which it is the primary. */
 async function meet(mesh: MeshProcesses): Promise<{ clients: Three<RespSocket>; tags: Three<string> }> {
   const candidates = Array.from({ length: 60 }, (_, i) => `{${i}}`)
   const primaries = await primariesOf(mesh.at(0), candidates)
@@ -27,7 +28,7 @@ async function meet(mesh: MeshProcesses): Promise<{ clients: Three<RespSocket>; 
   }
 }
 
-test('all nodes know scripts and functions, also a node that was away or joins later', PATIENCE, () =>
+test('scripts and functions reach all nodes, including one that was down or joins later', PATIENCE, () =>
   withMesh(3, SPREAD_FLAGS, async (mesh) => {
     const { clients, tags } = await meet(mesh)
     const [a, b] = clients
@@ -71,7 +72,7 @@ test('all nodes know scripts and functions, also a node that was away or joins l
   }),
 )
 
-test('a long script can be killed at any node, and no owner shows half of it', PATIENCE, () =>
+test('a long script can be killed from any node, and no owner exposes its partial writes', PATIENCE, () =>
   withMesh(3, [...SPREAD_FLAGS, '--lua-time-limit', '10'], async (mesh) => {
     const { clients, tags } = await meet(mesh)
     const [a, primary, c] = clients
@@ -115,7 +116,7 @@ test('a long script can be killed at any node, and no owner shows half of it', P
 )
 
 test(
-  'after busy-timeout a reader is killed, and an endless writer is rolled back and refused',
+  'after busy-timeout, a read-only script is killed, and a runaway write script is rolled back and refused',
   PATIENCE,
   () =>
     withMesh(3, [...SPREAD_FLAGS, '--lua-time-limit', '10', '--busy-timeout', '2'], async (mesh) => {
@@ -126,7 +127,8 @@ test(
       assert.match(await text(primary, 'EVAL', ENDLESS, '1', key), /longer than 'busy-timeout'/)
       await mesh.formed(3)
       assert.equal(await text(primary, 'GET', key), 'before')
-      // Every node gets the writer at once, for a key of the next node. It goes on to write new keys while the owners are asked.
+      // Send the write script to all nodes concurrently, each for a key on the next node. It keeps writing new keys
+      // while the owners are queried.
       const writer =
         "for i = 1, 1e12 do redis.call('set', KEYS[1], i) redis.call('set', KEYS[1] .. i % 1000, i) end"
       for (const tag of tags) await a.call('SET', tag, 'before')

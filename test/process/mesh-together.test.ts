@@ -1,6 +1,6 @@
 /*
- * Placement together with real processes: transactions over unrelated keys while nodes join, die and leave, and what
- * cluster-aware clients and Sentinel clients are told.
+ * Tests single-primary mode with real processes: transactions over unrelated keys while nodes join, crash and leave,
+ * and the topology reported to cluster and Sentinel clients.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -46,7 +46,7 @@ async function transfersAround(entry: MeshMember, change: () => Promise<unknown>
 }
 
 test(
-  'with together transactions over any keys go on while nodes join, die and leave',
+  'in single-primary mode, cross-slot transactions keep working while nodes join, crash and leave',
   { timeout: 180_000 },
   (t) =>
     withMesh(3, ['--placement', 'together'], async (mesh) => {
@@ -69,7 +69,7 @@ test(
       }
       const first = await primary()
       const killed = await transfersAround(standby, () => first.kill())
-      // A transaction that was on its way to the primary costs its connection. ioredis aborts it, or sends it again.
+      // A transaction in flight to the primary has its connection closed. ioredis then aborts or resends it.
       assert.deepEqual(
         killed.errors.filter((error) => error !== 'Command aborted due to connection close'),
         [],

@@ -1,8 +1,9 @@
 /*
- * Three nodes as a user sees them: any node serves all keys, tools and clients work as with Redis, other programs do
- * no harm, and one command starts and stops all nodes.
+ * End-to-end tests of a three-node mesh: any node serves all keys, tools and clients work as with Redis, stray traffic
+ * is harmless, and one command starts and stops all nodes.
  *
- * The tests see only clients, exit codes and output. Failing nodes are in mesh-failures.test.ts.
+ * These are black-box tests that observe only replies, exit codes and output. Node failures are covered in
+ * mesh-failures.test.ts.
  */
 import assert from 'node:assert/strict'
 import dgram from 'node:dgram'
@@ -151,14 +152,14 @@ test('three nodes with one seed form a mesh, and each serves all keys', {
 }, async (context) => {
   await withMesh(3, SPREAD_FLAGS, async (mesh) => {
     await context.test('SET, GET, INCR and DEL at any node', () => anyNodeAnswers(mesh, 'n'))
-    await context.test('a connection chooses its levels', () => levelsCanBeChosen(mesh))
+    await context.test('consistency levels can be set per connection', () => levelsCanBeChosen(mesh))
     if (hasRealRedis()) {
       await context.test('redis-cli --cluster check, info and -c', () => toolsFindThreePrimaries(mesh))
       await context.test('redis-benchmark --cluster', () => benchmarkUsesAllNodes(mesh))
     }
     await context.test('ioredis in cluster mode', () => ioredisClusterWorks(mesh))
     await context.test('node-redis in cluster mode', () => nodeRedisClusterWorks(mesh))
-    await context.test('junk at the bus port harms nothing', () => junkAtTheBusHarmsNothing(mesh))
+    await context.test('junk sent to the bus port is harmless', () => junkAtTheBusHarmsNothing(mesh))
   })
 })
 
@@ -172,7 +173,7 @@ test('nodes without data and nodes with the only copy both serve all keys', {
 
 const SECRET = 'the right one of two'
 
-test('nodes with one secret form a mesh; a node with another, or none, stays outside', {
+test('nodes with the same secret form a mesh, and a node with a different or missing secret cannot join', {
   timeout: 60_000,
 }, async () => {
   await withMesh(2, ['--mesh-secret', SECRET], async (mesh) => {
@@ -195,7 +196,7 @@ async function outsider(mesh: MeshProcesses, flags: readonly string[]): Promise<
   return ['--port', String(port), '--bind', '127.0.0.1', '--seeds', mesh.at(0).bus, ...flags]
 }
 
-test('a bus port in use is an error that says so, and exit code 1', { timeout: 30_000 }, async () => {
+test('a bus port in use gives a clear error and exit code 1', { timeout: 30_000 }, async () => {
   const taken = net.createServer().listen(0, '127.0.0.1')
   await new Promise((resolve) => taken.once('listening', resolve))
   const bus = String((taken.address() as net.AddressInfo).port)
@@ -211,7 +212,7 @@ function clusterInfoSays(nodes: number): (reply: Reply) => boolean {
   return ({ value }) => /cluster_state:ok/.test(String(value)) && knownNodes(String(value)) === nodes
 }
 
-/** The log line of a node that began to listen. */
+/** Reads a node's pid from the line it logs when it starts listening. */
 function pidOf(launched: Launched, name: string): number {
   const lines = launched.stdout.split('\n').filter((line) => line.startsWith(`[${name}] `))
   const pids = lines.map((line) => /"pid":(\d+)/.exec(line)?.[1]).filter((pid) => pid !== undefined)

@@ -132,7 +132,7 @@ async function waiting(client: Client, other: Client): Promise<void> {
   assert.equal(await other.blPop('queue', 0.01), null)
 }
 
-test('values, pipelines, transactions, scans, waiting and messages', { timeout: 60_000 }, async (context) => {
+test('values, pipelines, transactions, scans, blocking commands and pub/sub', { timeout: 60_000 }, async (context) => {
   await attended({}, async ({ server, witness }) => {
     for (const { name, bulk, watchError, open } of EDITIONS) {
       await context.test(name, { timeout: 20_000 }, async () => {

@@ -22,7 +22,7 @@ import { fileURLToPath } from 'node:url'
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const COPIED = ['src', 'resp', 'gossip', 'package.json', 'package-lock.json', 'tsconfig.json']
 
-test('npm start compiles when a file is new, changed or deleted, and not when only its time differs', () => {
+test('npm start compiles when a file is added, changed or deleted, but not when only its mtime changes', () => {
   const directory = mkdtempSync(join(tmpdir(), 'hypercache-start-'))
   const at = (name: string): string => join(directory, name)
   const hasCompiled = (): boolean => {

@@ -1,5 +1,6 @@
 /*
- * The default mesh with real processes, entered at replicas and a standby: the order of pipelines, and long scripts.
+ * Checks that the default mesh behaves like a single Redis for clients of replicas and a standby, using real processes.
+ * Covers pipeline ordering and long scripts.
  */
 import assert from 'node:assert/strict'
 import test, { after, before } from 'node:test'
@@ -27,7 +28,10 @@ before(async () => {
 })
 after(() => mesh?.kill())
 
-/** Runs the rounds, a share with the writer at each entry node. The reader is at the next one, and has two connections. */
+/**
+ * Splits the rounds across the entry nodes. The writer uses one entry node, and the reader has two connections to the
+ * next.
+ */
 async function countMisses(
   misses: (writer: RespSocket, listener: RespSocket, reader: RespSocket, name: string) => Promise<number>,
 ): Promise<number[]> {

@@ -1,6 +1,7 @@
 /*
- * Clients that look at the server, all against one mesh with the default settings and through a replica: a GUI sees one Redis,
- * and cluster clients see a cluster. At the end the password of that mesh changes, and a node restarts with its rewritten file.
+ * Tests clients that inspect the server topology, through a replica of a mesh with default settings. A GUI sees a
+ * standalone Redis, and cluster clients see a cluster. Finally the password is changed and a node restarts from its
+ * rewritten config file.
  */
 import assert from 'node:assert/strict'
 import { execFile, spawn, spawnSync } from 'node:child_process'
@@ -16,7 +17,7 @@ import { type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
 import { hasRealRedis } from '../support/real-redis.ts'
 import { run } from './redis-tool.ts'
 
-/** Debian's packages are for Debian's Python. */
+/** Debian's Python packages require the system interpreter. */
 const PYTHON = '/usr/bin/python3'
 const REDIS_PY = `
 import sys, redis
@@ -75,7 +76,7 @@ test('plain clients and cluster clients work with one default mesh', { timeout: 
   const [primary, replica] = [mesh.at(statuses.indexOf(200)), mesh.at(statuses.indexOf(503))]
   const { host, port } = replica
 
-  await t.test('/primaryz is 200 at the primary alone, which is the master of ioredis', async (t) => {
+  await t.test('/primaryz returns 200 only on the primary, which ioredis sees as the master', async (t) => {
     assert.deepEqual(statuses.toSorted(), [200, 503, 503])
     const cluster = new Cluster([{ host, port }])
     t.after(() => cluster.disconnect())
@@ -91,7 +92,7 @@ test('plain clients and cluster clients work with one default mesh', { timeout: 
     assert.equal(code, 0, out)
     assert.match(out, /All nodes agree about slots configuration.*All 16384 slots covered/s)
   })
-  await t.test('RedisCluster and Sentinel of redis-py', without(PYTHON, '-c', 'import redis'), async () => {
+  await t.test('redis-py RedisCluster and Sentinel', without(PYTHON, '-c', 'import redis'), async () => {
     assert.equal((await promisify(execFile)(PYTHON, ['-c', REDIS_PY, String(port)])).stdout, '1 2\nyes\n')
   })
   await t.test(
@@ -99,13 +100,13 @@ test('plain clients and cluster clients work with one default mesh', { timeout: 
     without('which', 'redis-commander'),
     (t) => seesOneRedis(t, replica, folder),
   )
-  await t.test('/primaryz is 200 at every node when the mesh has spread', async () => {
+  await t.test('/primaryz returns 200 on every node in sharded mode', async () => {
     const admin = await replica.connect()
     assert.equal((await admin.call('MESH', 'PLACEMENT', 'SPREAD', 'FORCE')).value, 'OK')
     admin.destroy()
     await eventually('all are primaries', async () => (await probe()).every((status) => status === 200))
   })
-  await t.test('a node whose file has got the new password joins again', async (t) => {
+  await t.test('a node rejoins after its config file is rewritten with the new password', async (t) => {
     const admin = await replica.connect()
     t.after(() => admin.destroy())
     await eventually('it writes', async () => (await admin.call('SET', 'kept', 'yes')).value === 'OK')

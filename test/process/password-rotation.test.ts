@@ -1,5 +1,5 @@
 /*
- * A password is rotated on three real nodes, while connections work and new ones log in.
+ * Rotates a password on three real nodes while existing connections are active and new ones authenticate.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -1,5 +1,5 @@
 /*
- * Primaries of keys: finds out which node is the primary of each key, as one node of the mesh sees it.
+ * Looks up the primary of each key, as seen by one node of the mesh.
  */
 import type { MeshMember } from '../support/mesh-processes.ts'
 import type { Reply } from '../support/reply.ts'

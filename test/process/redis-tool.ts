@@ -1,6 +1,6 @@
 /*
- * Redis tools: runs redis-cli and redis-benchmark as child processes with arguments and standard input; returns
- * output and exit code. A tool that does not end by itself is stopped once its output is sufficient.
+ * Runs redis-cli or redis-benchmark as a child process with the given arguments and stdin, and returns its output and
+ * exit code. A tool that never exits is stopped once it has printed enough.
  */
 import { spawn } from 'node:child_process'
 import type { ChildServer } from '../support/child-server.ts'
@@ -13,7 +13,7 @@ export interface Outcome {
   readonly errors: string
 }
 
-/** Runs a tool to its end, or until its output satisfies `enough`. */
+/** Runs a tool until it exits or its output satisfies `shouldStop`. */
 export function run(
   tool: string,
   port: number,

@@ -74,7 +74,7 @@ test(
 
 const TOKEN = 'a-token-that-no-file-may-show'
 
-/** Everything that a node keeps: how to write it, and how to read it. */
+/** A write and a read command for each kind of state that a node persists. */
 const KEPT: readonly (readonly [write: string, read: string])[] = [
   ['SET|string|v|EX|100000', 'PEXPIRETIME|string'],
   ['HSETEX|hash|EX|100000|FIELDS|1|f|v', 'HPEXPIRETIME|hash|FIELDS|1|f'],
@@ -135,7 +135,7 @@ async function assertOldPeerIsRefused(mesh: MeshProcesses, dir: string, oldProto
  * The upgrade is a rolling one whenever the last release speaks the peer protocol of this build. Otherwise it is a full stop and
  * start, followed by a rolling restart of this build.
  */
-test('a mesh with disks is upgraded from the last release', { timeout: 400_000 }, async (context) => {
+test('a persistent mesh is upgraded from the last release', { timeout: 400_000 }, async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'hypercache-upgrade-'))
   const commit = lastReleaseCommit()
   const oldProtocol = peerProtocolOf(commit)
@@ -155,7 +155,7 @@ test('a mesh with disks is upgraded from the last release', { timeout: 400_000 }
   context.after(() => mesh.kill().then(() => rmSync(folder, { recursive: true })))
   await sendKept(mesh, 0)
   const kept = await sendKept(mesh, 1)
-  // The new program must read a snapshot and a log.
+  // The new build must read both a snapshot and a log.
   for (const member of mesh.members) await untilReply(member, ['SAVE'], ({ value }) => value === 'OK')
   await untilReply(mesh.at(0), ['SET', 'logged', 'after the snapshot'], ({ value }) => value === 'OK')
 
@@ -182,7 +182,7 @@ test('a mesh with disks is upgraded from the last release', { timeout: 400_000 }
 })
 
 test(
-  'the replication factor goes from 3 to 5 and back under load, and outlasts a rolling restart',
+  'the replication factor goes from 3 to 5 and back under load, and survives a rolling restart',
   { timeout: 400_000 },
   () =>
     withMesh(5, [...SPREAD_FLAGS, '--replication-factor', '3'], (mesh) =>
@@ -207,7 +207,7 @@ test(
     ),
 )
 
-test('a client without handoffs gets the replies to all writes that a stopping node has forwarded', () =>
+test('a client without handoff support gets replies to all writes that a stopping node has forwarded', () =>
   withMesh(3, [], async (mesh) => {
     const [primary, stopping] = await mesh.primaryAndReplicas()
     const keys = Array.from({ length: LOOPS }, (_, loop) => `counter:${loop}`)

@@ -1,7 +1,7 @@
 /*
- * The command as a shell sees it: its start, its errors, the sources of its settings, and its end.
+ * Tests the executable as run from a shell: startup, errors, configuration sources and shutdown.
  *
- * Exit codes and messages are an interface: 0 stopped on request, 1 could not start, 2 invalid arguments.
+ * Exit codes and messages are a public interface: 0 = stopped on request, 1 = failed to start, 2 = invalid arguments.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -44,7 +44,7 @@ test('a started node replies, logs that it is ready, and exits with 0 when it is
   assert.ok(await client.closed())
 })
 
-test('after SIGTERM the node answers open requests, closes all clients and exits with 0', {
+test('after SIGTERM, the node completes in-flight requests, closes all clients and exits with 0', {
   timeout: 30_000,
 }, async () => {
   const server = await startOurNode()
@@ -86,7 +86,7 @@ test('a port in use gives a clear error and exit code 1', async () => {
   await server.kill()
 })
 
-test('an address of another machine gives an error and exit code 1', async () => {
+test('binding to a non-local address gives an error and exit code 1', async () => {
   const launched = await ending(['start', '--port', String(await freePort()), '--bind', '192.0.2.1'])
   assert.equal(launched.code, 1)
   assert.match(launched.stderr, /192\.0\.2\.1/)

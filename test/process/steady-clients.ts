@@ -1,8 +1,8 @@
 /*
- * Steady clients: reads, writes and increments through every node, one after the other, while nodes join and leave.
+ * Clients that send a steady sequence of reads, writes and increments through every node while nodes join and leave.
  *
- * Clients of a node that stays must not notice anything. So each error counts, each nil for a written key, and each
- * value that was never written.
+ * Clients of the remaining nodes must be unaffected, so any error, nil for an existing key, or value that was never
+ * written is a violation.
  */
 import assert from 'node:assert/strict'
 import type { MeshMember } from '../support/mesh-processes.ts'
@@ -11,7 +11,7 @@ import type { RespSocket } from '../support/resp-socket.ts'
 const KEYS = 2000
 const PORTION = 200
 const VIOLATIONS_MAX = 200
-/** The pause between two requests of one client, so that the nodes have load and free time. */
+/** Delay between a client's requests, so the nodes are loaded but not saturated. */
 const BREATH_MS = 2
 
 interface Worker {
@@ -60,7 +60,7 @@ export class SteadyClients {
     for (const member of [...this.#workers.keys()]) await this.spare(member)
   }
 
-  /** The errors since the last report, for readers of the test's output. */
+  /** Logs the cumulative counts and the maximum latency since the last report. */
   report(happened: string): void {
     const { doneCount, errorCount, wrongCount } = this
     const counts = `${doneCount} requests, ${errorCount} errors, ${wrongCount} wrong answers so far`

@@ -1,6 +1,6 @@
 /*
- * Unknown programs at the bus port: silent connections never keep a node out of the mesh. A port scanner or a load
- * balancer does the same; this test opens more connections while a node is down.
+ * Checks that idle, unauthenticated connections to the bus port, such as those from a port scanner or load balancer,
+ * never keep a node out of the mesh. The test opens more connections while a node is down.
  */
 import test from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -12,7 +12,7 @@ const SILENT_CONNECTIONS = 200
 const AGAIN_MS = 50
 const FLAGS = ['--mesh-secret', 'of the strangers test']
 
-/** The number of open connections to each port; a closed one is opened again. */
+/** Keeps a fixed number of connections open to each port, reopening any that are closed. */
 class Siege {
   #isOver = false
   readonly #besiegers: readonly Promise<void>[]

@@ -1,5 +1,6 @@
 /*
- * The one real mesh of `npm test`: three processes of the bundle that users run. It needs nothing but Node.js.
+ * The only multi-process mesh test in `npm test`. Runs three processes of the release bundle and needs nothing but
+ * Node.js.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -8,7 +9,7 @@ import { until, withMesh } from '../support/mesh-processes.ts'
 const KEYS = Array.from({ length: 100 }, (_, at) => `key:${at}`)
 const APPEND = "redis.call('APPEND', KEYS[1], ARGV[1]) return redis.call('GET', KEYS[1])"
 
-test('three nodes keep confirmed writes when the primary is killed, and serve REST and a script', () =>
+test('three nodes keep acknowledged writes when the primary is killed, and serve REST and a script', () =>
   withMesh(3, [], async (mesh) => {
     const [primary, second, third] = await mesh.primaryAndReplicas()
     const writer = await primary.connect()

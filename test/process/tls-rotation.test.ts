@@ -1,5 +1,5 @@
 /*
- * Three real nodes change their CA and their certificates while clients work, and while new clients connect all the time.
+ * Rotates the CA and certificates of three real nodes while existing clients are active and new ones keep connecting.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -47,7 +47,7 @@ test('certificates and their CA are rotated on three nodes under load, and no op
         (await Promise.all(ports.map((port) => visit(port, identity)))).every((text) => wanted.test(text)),
       30_000,
     )
-  // A client that connected again would hide a closed connection.
+  // Automatic reconnection would mask a closed connection.
   const steady = ports.map(
     (port) => new Redis({ host: '127.0.0.1', port, tls: { ca, ...client }, retryStrategy: null }),
   )

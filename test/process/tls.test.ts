@@ -1,5 +1,6 @@
 /*
- * Clients with TLS at a mesh of three whose nodes have both kinds of ports. Each client enters at a node that is not the primary.
+ * Tests TLS clients against a three-node mesh with both TLS and plaintext ports. Each client connects to a non-primary
+ * node.
  */
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'
@@ -68,7 +69,7 @@ function flagsFor({ httpsUrl }: EmbeddedNode): string {
   return `--https-port ${new URL(httpsUrl).port} ${clientFiles.flags.join(' ')}`
 }
 
-test('ioredis works over TLS: alone, as a cluster client and through Sentinel', async (t) => {
+test('ioredis works over TLS in standalone, cluster and Sentinel modes', async (t) => {
   const address = { host: '127.0.0.1', port: entry.tlsPort }
   const sentinel = { sentinels: [address], name: 'mymaster', enableTLSForSentinelMode: true }
   const clients = [
@@ -95,7 +96,7 @@ test('redis-py works over TLS', { skip: !hasRedisPy && 'redis-py is missing' }, 
   assert.equal((await promisify(execFile)(PYTHON, ['-c', program])).stdout, '1\n')
 })
 
-test('-MOVED names the port for the kind of client, and redis-cli -c follows it', {
+test('-MOVED gives the TLS or plaintext port to match the client, and redis-cli -c follows it', {
   skip: !hasRealRedis(),
 }, async (t) => {
   await send(entry, ['CONFIG', 'SET', 'redirect', 'moved'])
@@ -108,7 +109,7 @@ test('-MOVED names the port for the kind of client, and redis-cli -c follows it'
   assert.equal(await cli(entry.tlsPort, '-c', ...files), '1\n')
 })
 
-test('cluster and Sentinel replies name the ports for the kind of client', async (t) => {
+test('cluster and Sentinel replies give TLS or plaintext ports to match the client', async (t) => {
   const [withTls, plain] = [await secure(t, entry), await RespSocket.connect(entry.port)]
   t.after(() => plain.destroy())
   const portsIn = async (client: RespSocket, request: string): Promise<boolean[]> => {
@@ -123,7 +124,7 @@ test('cluster and Sentinel replies name the ports for the kind of client', async
   assert.deepEqual(await portsIn(withTls, 'CLUSTER SHARDS'), [true, true])
 })
 
-test('MOVING and +switch-master name the ports for the kind of client', async (t) => {
+test('MOVING and +switch-master give TLS or plaintext ports to match the client', async (t) => {
   const own = await startMesh({ ...optionsOf(nodeFiles), placement: 'together', sentinelMasterNames: ['m'] })
   t.after(() => own.close())
   const [leaving, ...staying] = (await byRank(own)) as [EmbeddedNode, EmbeddedNode, EmbeddedNode]
@@ -135,7 +136,7 @@ test('MOVING and +switch-master name the ports for the kind of client', async (t
     port: await RespSocket.connect(staying[0].port),
   }
   for (const client of Object.values(subscribers)) await client.call('SUBSCRIBE', '+switch-master')
-  // A node announces a switch only if it has heard of the former primary at one of its ticks.
+  // A node announces a switch only if it saw the previous primary on an earlier tick.
   await until(
     () => hypercache(staying[0], 'doctor'),
     ({ code }) => code === 0,
@@ -174,7 +175,7 @@ test('the SDK reaches the primary over TLS, and refuses a node that it cannot ve
   await assert.rejects(createClient({ seeds: [entry.tlsUrl, entry.url] }), /INVALID either all seeds/)
 })
 
-test('long replies and pipelines arrive whole and in order, also before the connection closes', async (t) => {
+test('long replies and pipelines arrive intact and in order, even just before the connection closes', async (t) => {
   const client = await secure(t, entry)
   const values = [10, 100_000, 5_000_000].map((length) => randomBytes(length).toString('hex'))
   for (const [i, value] of values.entries()) await client.call('SET', `long:${i}`, value)
@@ -189,7 +190,7 @@ test('long replies and pipelines arrive whole and in order, also before the conn
   assert.ok(await client.closed())
 })
 
-test('HTTPS serves REST and the page to clients with a certificate, and only health checks to others', async () => {
+test('HTTPS serves REST and the web UI to clients with a certificate, and only health checks to others', async () => {
   assert.match(await get(`${entry.httpsUrl}/strlen/none`), /^200 {"result":0}/)
   assert.match(await get(`${entry.httpsUrl}/`), /^200 <!doctype html>/i)
   assert.match(await get(`${entry.httpsUrl}/metrics`), /certificate_days_left{certificate="node"} 36[45]/)
@@ -203,7 +204,7 @@ test('HTTPS serves REST and the page to clients with a certificate, and only hea
   )
 })
 
-test('plain text on a TLS port and TLS on a plain port each get an answer and one log line', async () => {
+test('plaintext on a TLS port and TLS on a plaintext port each get a response and one log line', async () => {
   lines.length = 0
   for (let i = 0; i < 3; i++) {
     const client = await RespSocket.connect(entry.tlsPort)
@@ -217,7 +218,7 @@ test('plain text on a TLS port and TLS on a plain port each get an answer and on
   assert.deepEqual(ports, ['tls-port', 'https-port', 'port', 'http-port'])
 })
 
-test('the command line works over HTTPS, and sends nothing to a node of another CA', async () => {
+test('the CLI works over HTTPS, and sends nothing to a node signed by another CA', async () => {
   assert.match((await hypercache(undefined, `members ${flagsFor(entry)}`)).out, /node-3/)
   const { out } = await hypercache(undefined, `doctor ${flagsFor(entry)}`)
   assert.match(out, /can reach the client and HTTP ports of each node/)
@@ -231,7 +232,7 @@ test('the command line works over HTTPS, and sends nothing to a node of another 
   assert.match(err, /is not trusted .* --tls-ca-cert-file/)
 })
 
-test('the command line says which flags a port with TLS needs', async () => {
+test('the CLI reports which flags a TLS port requires', async () => {
   const { err } = await hypercache(undefined, `status --url ${entry.httpsUrl.replace('https', 'http')}`)
   assert.match(err, /this port needs TLS: .*--config.*--tls-port/)
 })
@@ -257,9 +258,9 @@ test('the doctor finds the expired, expiring, misnamed and mismatched certificat
   await assert.rejects(startNode(optionsOf(files[2]!)), /tls-key-file: this key does not match/)
 })
 
-test('with port 0, hypercache mesh and hypercache ping have only TLS', async (t) => {
+test('with port 0, hypercache mesh and hypercache ping use only TLS', async (t) => {
   const tlsPort = await freePorts(2)
-  // The CA in the file is that of the clients: the command line knows the node by its own certificate.
+  // The file holds the client CA. The CLI verifies the node against the node's own certificate.
   const files = new CertificateFiles(authority, new Authority().issue({ hosts: ['cache.example'] }))
   const flags = [
     '--port',

@@ -1,8 +1,8 @@
 /*
- * Two primaries: two nodes in this process, each configured as if both formed a mesh with half of the slots each.
+ * Runs two nodes in this process, each stubbed to report a two-node mesh with about half of the slots on each.
  *
- * Cluster-aware clients route requests only if there are several primaries. Data stays at the node that receives it,
- * so a key at the wrong node reveals a client that was misled.
+ * Cluster-aware clients route requests only when there are several primaries. Data stays on the node that receives it,
+ * so a key on the wrong node reveals a misrouted request.
  */
 import { type RunningServer, startServer } from '../../resp/index.ts'
 import { loadConfig } from '../../src/config/index.ts'

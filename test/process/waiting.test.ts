@@ -22,10 +22,10 @@ const BENCHMARKS = [
   ['-P', '1'],
   ['-P', '16', '-r', '1000', '-d', '100'],
 ]
-/** The tests of redis-benchmark's own list. */
+/** Number of tests in redis-benchmark's default suite. */
 const BENCHMARK_COUNT = 20
 
-describe('side by side', { concurrency: true, timeout: 60_000 }, () => {
+describe('slow cases, run concurrently', { concurrency: true, timeout: 60_000 }, () => {
   test('an unauthenticated client without a complete request is closed in time and counted', async () => {
     await attended({ password: 'secret' }, async ({ server, witness }) => {
       const [silent, dripping, known] = [
@@ -46,7 +46,7 @@ describe('side by side', { concurrency: true, timeout: 60_000 }, () => {
     })
   })
 
-  test('timeout closes idle clients, but no subscribers and no blocked clients', async () => {
+  test('timeout closes idle clients, but not subscribers or blocked clients', async () => {
     await attended({}, async ({ server, witness }) => {
       const [idle, listening, waiting] = [
         await server.connect(),

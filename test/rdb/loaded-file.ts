@@ -1,10 +1,12 @@
-/* Parses an RDB file that is in memory. A wrong checksum, a missing end or a duplicate key fails the test. */
+/*
+ * Parses an in-memory RDB file. A bad checksum, missing EOF marker or duplicate key fails the test.
+ */
 import assert from 'node:assert/strict'
 import { RdbError, RdbReader } from '../../src/rdb/rdb-bytes.ts'
 import { CONSISTENCY_FIELD, type FileKey, RdbFileReader } from '../../src/rdb/rdb-file.ts'
 
 export interface LoadedFile {
-  /** By `database:name`. */
+  /** Keyed by `database:name`. */
   readonly keys: Map<string, FileKey>
   readonly libraries: string[]
   consistency?: string

@@ -1,6 +1,7 @@
 /*
- * Damaged payloads and files: each is refused with an error, or gives a value that commands can read. The files hold the keys of
- * `oddKeys` (test/transfer/servers.ts) as real servers have saved them. SEED=... repeats a run; --thorough makes it 100,000 of each.
+ * Fuzzes DUMP payloads and RDB files. Each corrupted input must be rejected with an error or yield a readable value.
+ * The files contain the `oddKeys` set (test/transfer/servers.ts) as saved by real servers. SEED=... reproduces a run,
+ * and --thorough runs 100,000 of each.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -75,7 +76,7 @@ function dump(stage: NodeStage): Buffer {
   return Buffer.from(reply.slice(reply.indexOf('\n') + 1, -2), 'latin1')
 }
 
-test('each value of a real server keeps its digest on the way through the store, and other values have others', () => {
+test('values from a real server keep their digest through the store, and different values have different digests', () => {
   const stage = new NodeStage()
   const names = new Map<string, string>()
   for (const { name, payload } of keys) {
@@ -95,7 +96,7 @@ test('a reader that does not check the values finds the same keys', () => {
   )
 })
 
-test('the types from before Redis 3.2 are read', () => {
+test('reads pre-Redis 3.2 types', () => {
   const stage = new NodeStage()
   restore(stage, payloadOf('\x09\x09\x01\x01f\x01\x02v..\xff'))
   assert.equal(stage.say('HGET', 'k', 'f'), '$1\r\nv\r\n')
@@ -110,7 +111,10 @@ const COLLECTIONS = [
   { type: RDB.sortedSetOfTexts, add: 'ZADD', read: 'ZRANGE k 0 -1 WITHSCORES' },
 ]
 
-/** Names and numbers, on both sides of each limit of the small forms and of the draft. */
+/**
+ * Yields collections of name and number pairs on both sides of each compact encoding limit and of the draft buffer
+ * limit.
+ */
 function* collections(): Iterable<[name: string, number: string][]> {
   for (const count of [1, 3, 14, 16, 55, 57, 62, 64, 128, 129, 512, 513])
     for (const length of [0, 3, 64, 65, 1100]) {
@@ -123,7 +127,7 @@ function* collections(): Iterable<[name: string, number: string][]> {
 }
 
 for (const { add, read, type } of COLLECTIONS)
-  test(`a restored collection is the one that ${add} builds`, () => {
+  test(`a restored collection matches one built with ${add}`, () => {
     const stage = new NodeStage()
     const state = (): string[] => {
       const lines = stage.say(...read.split(' ')).split('\n')
@@ -144,7 +148,7 @@ for (const { add, read, type } of COLLECTIONS)
     }
   })
 
-test('a damaged payload with a right checksum is refused and changes nothing, or is stored completely', () => {
+test('a corrupted payload with a valid checksum is either rejected without changes or stored completely', () => {
   const [seed, stage] = [seedOfRun(), new NodeStage({ maxmemory: String(BYTES_MAX) })]
   const random = new Prng(seed)
   const count = sized(10_000, 100_000)
@@ -177,7 +181,7 @@ test('a damaged payload with a right checksum is refused and changes nothing, or
   assert.equal(stage.node.space.arena.usedBytes, 0, 'a refused value leaves no memory behind')
 })
 
-test('a damaged file is refused, or has the keys that it had', () => {
+test('a corrupted file is rejected or yields the original keys', () => {
   const seed = seedOfRun()
   const random = new Prng(seed)
   for (let i = sized(3000, 100_000); i > 0; i--) {
@@ -192,13 +196,13 @@ test('a damaged file is refused, or has the keys that it had', () => {
   }
 })
 
-test('a damaged version does not turn off the checksum of a file', () => {
+test('a corrupted version field does not disable checksum verification', () => {
   const file = new RdbFileWriter(false).take(true)
   file.write('REDIS0001')
   assert.match((keysIn(file) as RdbError).message, /has no checksum/)
 })
 
-test('a short payload cannot claim much memory', () => {
+test('a small payload cannot trigger a large allocation', () => {
   const stage = new NodeStage({ maxmemory: String(BYTES_MAX) })
   const withLengths = (type: number, head: string, lengths: readonly number[], tail: string): Buffer => {
     const out = new ByteWriter()
@@ -215,7 +219,7 @@ test('a short payload cannot claim much memory', () => {
   )
 })
 
-test('a DUMP that is stopped by the limit of replies leaves nothing for the next RESTORE', () => {
+test('a DUMP aborted by the reply limit leaves no state that affects the next RESTORE', () => {
   const stage = new NodeStage()
   stage.say('CONFIG', 'SET', 'proto-max-reply-len', '1mb')
   stage.say('SETRANGE', 'long', '3000000', 'x')

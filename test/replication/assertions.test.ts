@@ -1,4 +1,5 @@
-// A caller that breaks a rule of replication fails an assertion. A peer that breaks one is refused.
+// Checks that a local caller that violates a replication invariant fails an assertion, while a peer that violates one
+// is refused.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -50,7 +51,7 @@ function request(from: WorldNode, verb: VerbRow, fields: readonly unknown[], bod
   return result
 }
 
-/** Peers whose replies the test makes. */
+/** Fake peers whose replies are supplied by the test. */
 function heldRequests(): { peers: PeerPort; callbacks: Callback[] } {
   const callbacks: Callback[] = []
   return { callbacks, peers: { request: (...words) => void callbacks.push(words[5]) } }
@@ -66,7 +67,7 @@ function loneNode(): WorldNode {
   return new OwnersWorld(1).nodes[0]!
 }
 
-test('a term is promised once, only rises, and does not overflow', () => {
+test('a term is promised once, only increases, and does not overflow', () => {
   const claims = new Claims()
   claims.promise(5, 'a', 3)
   fails(() => claims.promise(5, 'b', 3), 'A new promise has a higher term.')
@@ -83,7 +84,7 @@ test('a slot is not served again under an earlier term', () => {
   fails(() => world.run(1000), 'Each recovery raises the term.')
 })
 
-test('a recovery and a read fail if their quorum is no majority', () => {
+test('recovery and reads fail if their quorum is not a majority', () => {
   const { world, nodes, key } = three()
   const [first, second] = nodes
   for (const { roles } of [first, second]) Object.assign(roles.groups[0]!, { acksForQuorum: 0 })
@@ -103,7 +104,7 @@ test('a replica does not begin to serve, and a primary does not serve without a 
   fails(() => nodes[0].read(key), 'A slot is served only under a claimed term.')
 })
 
-test('a node does not drop a slot that it owns again', () => {
+test('a node does not drop a slot that it has regained', () => {
   const world = OwnersWorld.noteRecovered(3)
   const third = world.nodes[2]!
   const ownsAll = world.table
@@ -139,7 +140,7 @@ test('a digest query starts once, and takes one result for each request', () => 
   fails(timeOut, 'Each request of a digest query has one result.')
 })
 
-test('a tail is rolled back only after its end, and takes no writes then', () => {
+test('a tail can be rolled back only after it has ended, and then accepts no writes', () => {
   const tails = new Tails(loneNode().space, true, TAIL_EVENTS)
   fails(() => tails.open(7, 1, 0), 'In single-primary mode, all slots share one tail.')
   fails(() => tails.noteServed(0, TERM_MAX + 1), 'A term must be validated before it is served.')
@@ -151,7 +152,7 @@ test('a tail is rolled back only after its end, and takes no writes then', () =>
   fails(() => tails.add(tail, { bytes: NOTHING, starts: [], last: 6 }), 'Only an open tail accepts writes.')
 })
 
-test('peers cannot raise a term so far that the next own claim overflows', () => {
+test('peers cannot raise a term so far that the next local claim overflows', () => {
   const claims = new Claims()
   assert.deepEqual([claims.mayGrant(5, 2 ** 25), claims.mayGrant(5, TERM_MAX)], [true, false])
   for (let step = 0; step < 5000; step++) claims.learn(5, claims.termOf(5) + 2 ** 20)
@@ -202,7 +203,7 @@ test('a vote for a slot that does not exist promises no other slot', () => {
   assert.equal(third.claims.termOf(0), promised)
 })
 
-test('a slot pull fails if the cursor of the peer does not rise', () => {
+test("a slot pull fails if the peer's cursor does not advance", () => {
   const { callbacks, peers } = heldRequests()
   const results: boolean[] = []
   new SlotPull({ ...loneNode().exchange, peers }, 'a', 7, (isDone) => void results.push(isDone)).start()
@@ -210,7 +211,7 @@ test('a slot pull fails if the cursor of the peer does not rise', () => {
   assert.deepEqual([results, callbacks.length], [[false], 2])
 })
 
-test('a version that is no whole number counts as no reply', () => {
+test('a non-integer version is treated as no reply', () => {
   const { callbacks, peers } = heldRequests()
   const key = { database: 0, key: Buffer.from('k'), peerIds: ['a'] }
   const versions: number[] = []
@@ -231,7 +232,7 @@ test('a version that is no whole number counts as no reply', () => {
   assert.deepEqual(versions, [8])
 })
 
-test('a batch is not applied if its mark names a single slot while all slots are together', () => {
+test('in single-primary mode, a batch whose mark names a single slot is not applied', () => {
   const { claims, replica, roles, space, world } = OwnersWorld.noteRecovered(1).nodes[0]!
   const tails = new Tails(space, true, TAIL_EVENTS)
   const applied = [0, 7].map((slot) => {

@@ -1,5 +1,5 @@
-// Write batches and reply barriers: a barrier is released by enough confirmations, or fails as soon as they are
-// impossible.
+// Tests write batches and reply barriers. A barrier is released once enough replicas acknowledge, and fails as soon as
+// that becomes impossible.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -72,7 +72,7 @@ const refusal = (batch: number) => ({
   reason: 'ahead' as const,
 })
 
-test('the writes of one round to one group are sent as one frame to each other owner, after the round', () => {
+test('writes to one group are sent as one frame per replica at the end of the event loop iteration', () => {
   const { batches, sent, write } = house([['b', 'c']])
   write(0, 'one ')
   write(0, 'two')
@@ -84,7 +84,7 @@ test('the writes of one round to one group are sent as one frame to each other o
   )
 })
 
-test('with three owners one confirmation makes a quorum, and two make ALL', () => {
+test('with three owners, one ack satisfies QUORUM and two satisfy ALL', () => {
   const { batches, write, ack } = house([['b', 'c']])
   const quorum = write(0, 'x')
   const all = write(0, 'y', true)
@@ -112,7 +112,7 @@ test('a barrier over two groups waits for both, and is never released before it 
   assert.equal(outcome.is, 'confirmed')
 })
 
-test('a replica may delay the confirmation of writes that no reply waits for', () => {
+test('a replica may delay acks for writes that no reply is waiting on', () => {
   const { batches, sent, write } = house([['b', 'c']])
   const notify = (): void => {
     batches.flush()
@@ -130,7 +130,7 @@ test('a replica may delay the confirmation of writes that no reply waits for', (
   notify()
 })
 
-test('as many replicas as a quorum needs are asked to confirm at once: those that have confirmed the latest batches', () => {
+test('immediate acks are requested only from enough replicas for a quorum, preferring the most up to date', () => {
   const { ack, batches, sent, write } = house([['b', 'c', 'd', 'e']])
   const hurried = (wantsAll = false): string => {
     write(0, 'text', wantsAll)
@@ -150,7 +150,7 @@ test('as many replicas as a quorum needs are asked to confirm at once: those tha
   assert.ok(sent.every(({ isUrgent }) => !isUrgent))
 })
 
-test('after an urgent flush frames are sent at once, and after the next flush they are combined again', () => {
+test('frames are sent immediately after an urgent flush, and coalesced again after the next flush', () => {
   const { batches, hurried, write } = house([['a', 'b']])
   write(0, 'x')
   batches.hurry()
@@ -196,7 +196,7 @@ test('acknowledgements are cumulative', () => {
   )
 })
 
-test('a barrier fails as soon as the outstanding confirmations cannot make a quorum', () => {
+test('a barrier fails as soon as the outstanding acks cannot reach a quorum', () => {
   const { batches, write, ack, refused } = house([['b', 'c', 'd', 'e']])
   const { barrier, outcome } = write(0, 'x')
   barrier.seal()
@@ -209,7 +209,7 @@ test('a barrier fails as soon as the outstanding confirmations cannot make a quo
   assert.deepEqual(refused, ['b 1', 'c 1', 'd 1'])
 })
 
-test('a write that a flush has removed at a replica counts as confirmed while this node is about to flush, and is open otherwise', () => {
+test('a write flushed away on a replica counts as acked if this node is about to flush, and otherwise has an unknown outcome', () => {
   const { batches, later, refused, write, ack } = house([['b']])
   const writeOne = (number: number) => {
     const { barrier, outcome } = write(0, 'x')
@@ -241,7 +241,7 @@ test('a repeated refusal counts once', () => {
   assert.equal(first.outcome.is, 'waiting')
 })
 
-test('a batch with effects that wait at the replica is confirmed only when they are applied', () => {
+test('a batch with effects deferred on the replica is acked only once they are applied', () => {
   const { batches, write, ack } = house([['b', 'c']])
   const { barrier, outcome } = write(0, 'x')
   barrier.seal()
@@ -252,7 +252,7 @@ test('a batch with effects that wait at the replica is confirmed only when they 
   assert.equal(outcome.is, 'confirmed')
 })
 
-test('writes that were lost, not sent, or not confirmed when the link closed become hints for that replica', () => {
+test('writes that were lost, unsent, or unacked when the link closed become hints for that replica', () => {
   const { batches, write, ack, missed, away } = house([['b', 'c']])
   away.add('c')
   write(0, 'one')
@@ -269,7 +269,7 @@ test('writes that were lost, not sent, or not confirmed when the link closed bec
   ])
 })
 
-test('each frame of a link names the previous frame and the oldest awaited one, and a new link starts anew', () => {
+test('each frame references the previous frame and the oldest unacked one, and a new link resets the sequence', () => {
   const { batches, sent, write, ack } = house([['b'], ['b', 'c']])
   const round = (slot: number) => {
     write(slot, 'x')
@@ -332,7 +332,7 @@ test('a long frame gets a longer deadline, which does not delay the timeouts of 
   assert.equal(long.outcome.is, 'unconfirmed')
 })
 
-test('a frame longer than the limit of unconfirmed bytes is sent once the frames before it are within the limit', () => {
+test('a frame larger than the unacked byte limit is sent once the preceding frames are within the limit', () => {
   const { batches, missed, sent, write } = house([['b', 'c']])
   batches.limits = { confirmMs: 1000, unconfirmedBytesMax: 10 }
   for (const text of ['12345', 'longer than ten', 'next']) {
@@ -346,7 +346,7 @@ test('a frame longer than the limit of unconfirmed bytes is sent once the frames
   assert.equal(missed.length, 2, 'behind it the limit counts')
 })
 
-test('a replica that confirms nothing gets hints instead of more bytes', () => {
+test('a replica that acks nothing gets hints instead of more data', () => {
   const { batches, write, missed } = house([['b', 'c']])
   batches.limits = { confirmMs: 1000, unconfirmedBytesMax: 10 }
   for (let i = 0; i < 3; i++) {
@@ -357,7 +357,7 @@ test('a replica that confirms nothing gets hints instead of more bytes', () => {
   assert.equal(batches.counters.missed, 2)
 })
 
-test('a single owner confirms at once', () => {
+test('a single owner commits immediately', () => {
   const { batches, write } = house([[]])
   const { barrier, outcome } = write(0, 'x')
   barrier.seal()
@@ -404,7 +404,7 @@ test('an empty frame reveals the loss of the last batch, and a slow replica gets
   assert.ok(sent.length - 6 <= 8, `${sent.length - 6} empty frames to two peers in two seconds`)
 })
 
-test('a reminder never overtakes an open batch, which its acknowledgement would confirm', () => {
+test('a reminder frame never overtakes an open batch, which its ack would wrongly cover', () => {
   const { batches, later, sent, write } = house([['b']])
   write(0, 'x').barrier.seal()
   batches.flush()
@@ -418,7 +418,7 @@ test('a reminder never overtakes an open batch, which its acknowledgement would 
   )
 })
 
-test('a barrier for all owners fails at once if it joins a batch that one owner has refused', () => {
+test('an ALL barrier fails immediately if it joins a batch that an owner has refused', () => {
   const { ack, batches, write } = house([['b', 'c']])
   write(0, 'x').barrier.seal()
   batches.flush()
@@ -434,8 +434,8 @@ test('a barrier for all owners fails at once if it joins a batch that one owner 
   assert.deepEqual(ends, ['unconfirmed'])
 })
 
-test('peaks of short batches and single long batches in turn need only one large buffer', () => {
-  // Test files share a process, and so the pool.
+test('alternating bursts of small batches and single large batches need only one large buffer', () => {
+  // Test files share a process, and therefore the pool.
   emptyLargePool()
   const { ack, batches, sent, write } = house([['b']])
   const long = 'x'.repeat(40_000)

@@ -1,6 +1,6 @@
 /*
- * A replica without free memory: effects that need memory are refused with this reason, effects that free memory are
- * applied.
+ * Tests a replica that is out of memory. It refuses effects that need memory and reports why, but applies effects that
+ * free memory.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -56,7 +56,7 @@ test('a full replica still accepts repairs: full entries, and then effects that 
   assert.deepEqual(dump(replica.space), dump(primary.space))
 })
 
-test('a full replica tells the sender the reason', () => {
+test('a full replica reports the reason to the sender', () => {
   const { primary, replica } = fullOwner()
   replica.take({ number: 4, previous: 3, bytes: primary.effectsOf('SET new v') })
   const out = new ByteWriter()

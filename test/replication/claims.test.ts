@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Claims } from '../../src/replication/ownership/claims.ts'
 
-test('promises stay correct when more node names were seen than there are numbers for them', () => {
+test('promises stay correct when node names outnumber the available name indexes', () => {
   const claims = new Claims()
   claims.promise(5, 'kept', 3)
   for (let i = 0; i < 70_000; i++) claims.promise(6, `n${i}`, i + 1)
@@ -36,7 +36,7 @@ test('effects are accepted under the promised term or a higher one, which then b
   )
 })
 
-test('a primary that writes under a term which another owner failed to claim is not refused for ever', () => {
+test('a primary writing under a term that another owner failed to claim is not refused forever', () => {
   const claims = new Claims()
   claims.promise(5, 'self', 3)
   assert.equal(claims.promiseIfCurrent(5, 'other', 3), true)
@@ -52,7 +52,7 @@ test('an impossibly high term is refused in every message', () => {
   )
 })
 
-test('a term promised by other owners binds as well, to the primary that uses it', () => {
+test('a term promised by other owners is also binding, in favor of the primary that uses it', () => {
   const claims = new Claims()
   claims.learn(5, 7)
   claims.learn(5, 6)
@@ -63,7 +63,7 @@ test('a term promised by other owners binds as well, to the primary that uses it
   )
 })
 
-test('an owner that loses a slot before it has learnt its promises confirms nothing there, and stops withholding confirmations for it', () => {
+test('an owner that loses a slot before learning its promises acks nothing for it, and stops withholding acks because of it', () => {
   const reported: [slot: number, term: number][] = []
   const claims = new Claims((...what) => void reported.push(what))
   claims.promise(1, 'a', 4)

@@ -19,7 +19,7 @@ const REQUESTS = [
   ...['PEXPIRE k 25', 'EXPIRE k 100', 'EXPIRE k -1', 'PERSIST k', 'RENAME k K', 'COPY k K REPLACE'],
   ...['SORT k ALPHA STORE K'],
 ]
-/** If two owners can write in the same millisecond, only effects that do not build on earlier ones. */
+/** Writes whose effects do not depend on earlier ones. Used when two owners can write in the same millisecond. */
 const COMPLETE = [
   'SET k v',
   'SET k v EX 100',
@@ -80,7 +80,7 @@ class Run {
     }
   }
 
-  /** The latest write of every key, which all owners must have in the end. */
+  /** Records the latest write to each key, which all owners must eventually have. */
   note(owner: Owner): void {
     for (const key of KEYS) {
       const { here, version, term } = owner.look(key)
@@ -108,7 +108,7 @@ class Run {
     }
   }
 
-  /** All owners have run their expiry cycle before. */
+  /** Heals the owners after each has run its expiry cycle. */
   heal(): void {
     for (const owner of this.stage.owners) owner.expireAll()
     for (let left = 1; left > 0; ) {
@@ -136,7 +136,7 @@ class Run {
 }
 
 for (const count of [2, 3]) {
-  test(`${count} owners converge by pulling newer entries, whatever messages are lost, repeated or late`, () => {
+  test(`${count} owners converge by pulling newer entries despite lost, duplicated and delayed messages`, () => {
     const seed = seedOfRun()
     for (let round = 0; round < RUNS; round++) {
       const run = new Run(count, seedOf(seed, round))
@@ -155,7 +155,7 @@ for (const count of [2, 3]) {
     }
   })
 
-  test(`${count} owners converge although their clocks are wrong, go back, and produce the same version twice`, () => {
+  test(`${count} owners converge despite clock skew, backward clock jumps and duplicate versions`, () => {
     const seed = seedOfRun()
     for (let round = 0; round < RUNS; round++) {
       const run = new Run(count, seedOf(seed, round))

@@ -1,6 +1,6 @@
 /*
- * Defects of the predecessor (peers-and-rules 1.1.8: 3, 5, 7 and 10) that concern owners. Each test shows the right
- * behaviour here, and that the defective rule fails on the same history.
+ * Guards against ownership bugs in the predecessor project (peers-and-rules 1.1.8, items 3, 5, 7 and 10). Each test
+ * checks the correct behavior and shows that the buggy logic fails on the same history.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -12,7 +12,7 @@ import { Tombstones } from '../../src/store/tombstones.ts'
 import { Prng } from '../support/prng.ts'
 import { keyOf, OwnersWorld, slotOfKey, type WorldNode } from './owners-world.ts'
 
-/** Confirmed by all owners of its key. */
+/** Writes a key and waits for all its owners to acknowledge. */
 function writeEverywhere(world: OwnersWorld, by: WorldNode, key: string): void {
   by.space.terms.fill(9)
   const bytes = by.effectsOf(`SET ${key} v`)
@@ -27,7 +27,7 @@ function writeEverywhere(world: OwnersWorld, by: WorldNode, key: string): void {
   }
 }
 
-test('defect 3: owners compare only shared slots, and keys that a peer never owned count neither as missing nor as removed there', () => {
+test('bug 3: owners compare only shared slots, and keys a peer never owned count as neither missing nor deleted', () => {
   const world = OwnersWorld.noteRecovered(4, 2)
   const [first, second] = world.nodes as [WorldNode, WorldNode]
   const shared = keyOf(world, 0)
@@ -45,7 +45,8 @@ test('defect 3: owners compare only shared slots, and keys that a peer never own
   assert.equal(first.tombstones.count + second.tombstones.count, 0)
   const pages = first.requests.filter(({ verb }) => verb === 'offer' || verb === 'transfer')
   assert.deepEqual(pages, [], 'nothing differs where both are owners')
-  // The defect: one digest over all keys of a node always differs, and keys that the peer does not own were removed.
+  // The original bug: a single digest over all of a node's keys always differs, and keys the peer does not own are
+  // treated as deleted.
   assert.notDeepEqual(
     digestsOf(first, () => true),
     digestsOf(second, () => true),
@@ -95,7 +96,7 @@ function storeWithTombstones(): {
 }
 
 // With one thread nothing runs during a step of a scan. Between the steps anything may run.
-test('defect 5: a scan of tombstones misses none that existed all the time, even if others are added and purged between its steps', () => {
+test('bug 5: a tombstone scan returns every tombstone present throughout, despite inserts and purges between steps', () => {
   const { remove, set, tombstones } = storeWithTombstones()
   const names = Array.from({ length: 600 }, (_, i) => `k${i}`)
   for (const name of names) set(name)
@@ -131,14 +132,14 @@ test('defect 5: a scan of tombstones misses none that existed all the time, even
     stood.filter((name) => !walked.has(name)),
     [],
   )
-  // The defect, without threads: a scan by positions in a list that other code changes misses some entries.
+  // The original bug, reproduced without threads: scanning a list by index while it is modified misses entries.
   assert.notDeepEqual(
     stood.filter((name) => !walkedByPlace.has(name)),
     [],
   )
 })
 
-test('defect 7: a node considered dead is no longer primary, but stays an owner until the mesh has agreed on its removal', () => {
+test('bug 7: a node considered dead is no longer primary, but stays an owner until the mesh agrees to remove it', () => {
   const dead = new Set<string>()
   const belief = {
     mayBePrimary: (id: string) => !dead.has(id),
@@ -154,21 +155,22 @@ test('defect 7: a node considered dead is no longer primary, but stays an owner 
   roles.update(table, 0)
   assert.equal(roles.primaryId(7), 'b')
   dead.add('b')
-  // The defect: the ring is computed only when a member joins or leaves. Until then all requests go to the dead node.
+  // The original bug: the ring is recomputed only when a member joins or leaves. Until then all requests go to the dead
+  // node.
   assert.equal(roles.primaryId(7), 'b')
   roles.update(table, 1)
   assert.equal(roles.primaryId(7), 'a')
   assert.deepEqual([roles.ownersOf(7), recovering.length], [['b', 'a'], SLOT_COUNT])
 })
 
-test('defect 10: a quorum read of a key that no owner has returns nil, and not that too few owners have replied', () => {
+test('bug 10: a quorum read of a missing key returns nil, not a quorum error', () => {
   const world = OwnersWorld.noteRecovered(3)
   const [first] = world.nodes as [WorldNode]
   const key = Buffer.from(keyOf(world, 0))
   const outcomes = first.read(key.toString())
   world.run(50)
   assert.deepEqual(outcomes, ['confirmed'])
-  // The defect: a missing key does not count as a reply, so a read of an absent key never gets enough of them.
+  // The original bug: a miss does not count as a reply, so a read of a missing key never reaches quorum.
   const answers = world.nodes.map((node) => node.get(key.toString()))
   const acknowledged = answers.filter((value) => value !== '').length
   assert.ok(acknowledged < Math.floor(world.nodes.length / 2) + 1)

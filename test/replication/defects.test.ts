@@ -1,6 +1,6 @@
 /*
- * Defects of the predecessor (peers-and-rules 1.1.8). Each test shows the right behaviour here, and that the
- * defective rule fails on the same history: this proves that the history can tell them apart.
+ * Regression tests for bugs in the predecessor (peers-and-rules 1.1.8). Each test checks the correct behavior, then
+ * shows that the buggy rule fails on the same history, which proves that the history can detect the bug.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -18,7 +18,7 @@ interface Write {
 const OURS: Rule = (incoming, version, here, hereVersion) =>
   decide(incoming, 0, 0, version, 1, here, hereVersion, hereVersion === 0 ? 0 : 1) === 'apply'
 
-/** A replica with one key and a rule; `keepsRemovals` does what tombstones do. */
+/** Returns the final state of a single-key replica that applies `rule`. `keepsRemovals` models tombstones. */
 function endOf(writes: readonly Write[], rule: Rule, keepsRemovals: boolean): string {
   let here: Here = 'nothing'
   let version = 0
@@ -36,7 +36,7 @@ function endOf(writes: readonly Write[], rule: Rule, keepsRemovals: boolean): st
 const put = (value: string, version: number): Write => ({ incoming: 'put', value, version })
 const remove = (version: number): Write => ({ incoming: 'remove', value: '', version })
 
-test('defect 1: a hint, repair or hand-off older than the local entry changes nothing', () => {
+test('bug 1: a hint, repair or handoff older than the local entry changes nothing', () => {
   const storesWhateverArrives: Rule = () => true
   const history = [put('new', 20), put('hinted long ago', 10)]
   assert.equal(endOf(history, OURS, true), 'new')
@@ -50,7 +50,7 @@ test('defect 1: a hint, repair or hand-off older than the local entry changes no
   assert.equal(replica.run('GET k'), '$3\r\nnew\r\n')
 })
 
-test('defect 1: a SET replayed after a later DEL does not bring the key back', () => {
+test('bug 1: a SET replayed after a later DEL does not resurrect the key', () => {
   const history = [put('v', 10), remove(20), put('v', 10)]
   assert.equal(endOf(history, OURS, true), '')
   assert.equal(endOf(history, OURS, false), 'v', 'without tombstones it would')
@@ -67,7 +67,7 @@ test('defect 1: a SET replayed after a later DEL does not bring the key back', (
   assert.equal(replica.run('EXISTS k'), ':1\r\n', 'the defect, injected')
 })
 
-test('defect 2: a new primary creates versions above all it has seen, even if its clock is behind', () => {
+test('bug 2: a new primary issues versions above any it has seen, even if its clock is behind', () => {
   for (const hasDefect of [false, true]) {
     const stage = new Stage(3)
     const [old, young, third] = stage.owners as [Owner, Owner, Owner]
@@ -78,7 +78,7 @@ test('defect 2: a new primary creates versions above all it has seen, even if it
       for (const replica of [young, third])
         replica.take({ number: old.space.changes, previous: old.space.changes - 1, bytes })
     }
-    // The defect: the version counter belongs to the process and ignores the versions it receives.
+    // The bug: the version counter is per process and ignores the versions it receives.
     if (hasDefect) young.space.hlc.last = 0
     const bytes = young.effectsOf('SET gone back')
     third.take({ sender: 'owner-1', bytes })
@@ -86,7 +86,7 @@ test('defect 2: a new primary creates versions above all it has seen, even if it
   }
 })
 
-test('defect 4: a removal is sent with its version, so that a replica that was unreachable learns of it later', () => {
+test('bug 4: a delete carries its version, so an unreachable replica can apply it later', () => {
   const { owners, nowMs } = new Stage(3)
   const [primary, replica, away] = owners as [Owner, Owner, Owner]
   const set = primary.effectsOf('SET k v')
@@ -94,11 +94,11 @@ test('defect 4: a removal is sent with its version, so that a replica that was u
   replica.take({ number: 2, previous: 1, bytes: primary.effectsOf('DEL k') })
   const { version, term } = primary.look('k')
   assert.deepEqual([replica.look('k').version, replica.look('k').term], [version, term])
-  // A hint names only the key: when the owner returns it gets the present tombstone.
+  // A hint stores only the key, so the returning owner gets the current tombstone.
   assert.equal(away.replica.onTransfer(primary.entryOf('k'), nowMs).applied, 1)
   assert.deepEqual([away.look('k').here, away.look('k').version], ['tombstone', version])
-  // The defect: every replica creates its own version for a removal, one above its own entry, so that the value may
-  // win again.
+  // The bug: each replica assigns its own version to a delete, one above its local entry, so the deleted value can win
+  // again.
   const invented = [put('v', 10), remove(11)]
   const rewritten = [put('v', 10), put('written again before the removal', 12)]
   assert.notEqual(
@@ -107,7 +107,7 @@ test('defect 4: a removal is sent with its version, so that a replica that was u
   )
 })
 
-test('defect 4: a replica that never had the key still records its removal', () => {
+test('bug 4: a replica that never had the key still records the delete', () => {
   const { owners, nowMs } = new Stage(3)
   const [primary, replica, late] = owners as [Owner, Owner, Owner]
   late.take({ bytes: primary.effectsOf('SET k v') })
@@ -119,7 +119,7 @@ test('defect 4: a replica that never had the key still records its removal', () 
   assert.equal(late.run('EXISTS k'), ':0\r\n')
 })
 
-test('defect 8: an acknowledgement tells for every effect whether it is applied, refused or still waiting', () => {
+test('bug 8: an acknowledgment reports whether each effect is applied, refused or pending', () => {
   const { owners } = new Stage(2)
   const [primary, replica] = owners as [Owner, Owner]
   primary.effectsOf('RPUSH l a')
@@ -130,7 +130,7 @@ test('defect 8: an acknowledgement tells for every effect whether it is applied,
   assert.deepEqual([result.applied, result.waiting, result.refusals.length], [2, 1, 1])
   const ack = replica.replica.acknowledgementFor('owner-0')
   assert.deepEqual([ack.upTo, ack.waiting, ack.refusals[0]!.index], [5, [5], 2])
-  // The defect: the reply is a plain number, which claims that all four effects were applied.
+  // The bug: the reply is a single number, which implies that all four effects were applied.
   const plainly = ack.upTo >= 5
   const honestly = plainly && !ack.waiting.includes(5) && !ack.refusals.some(({ batch }) => batch === 5)
   assert.deepEqual([plainly, honestly], [true, false])

@@ -1,10 +1,10 @@
 /*
- * All combinations in which three owners can differ about one key, with every late message and every repair: a
- * removed or expired key never comes back, and an existing key never disappears.
+ * Tests every way in which three owners can diverge on one key, combined with every delayed message and every repair: a
+ * deleted or expired key is never resurrected, and a live key is never lost.
  *
- * Each combination uses a key of its own, so that thousands share one world of three real owners. An acknowledged
- * write is at two owners at least; the third may have missed it, or lost its data. Where tombstones may have been
- * purged, a missing key proves nothing.
+ * Each combination uses its own key, so thousands can share one simulation of three real owners. An acknowledged write
+ * is on at least two owners; the third may have missed it or lost its data. Once tombstones may have been purged, a
+ * missing key proves nothing.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -151,7 +151,7 @@ function valueAt(node: WorldNode, key: string): string {
 
 for (const isCollecting of [false, true]) {
   const title = isCollecting ? 'tombstones may have been collected' : 'all tombstones are kept'
-  test(`where ${title}, no combination brings a removed key back or loses an existing one`, () => {
+  test(`where ${title}, no combination resurrects a deleted key or loses a live one`, () => {
     const matrix = new Matrix(isCollecting)
     let count = 0
     for (const repair of REPAIRS) {

@@ -1,4 +1,4 @@
-// The encoding of digest queries and replies, with which owners compare many slots at once.
+// Tests the encoding of digest queries and replies, which owners use to compare many slots in one request.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -26,7 +26,7 @@ function summaryOf(low: number, high: number, removals: number): SlotSummary {
   return Object.assign(new SlotSummary(), { low, high, removals })
 }
 
-test('digest queries and replies are decoded as they were encoded, for any slots', () => {
+test('digest queries and replies round-trip for any set of slots', () => {
   for (let seed = 1; seed <= 200; seed++) {
     const prng = new Prng(seed)
     const slots: number[] = []
@@ -64,7 +64,7 @@ test('digest queries and replies are decoded as they were encoded, for any slots
   }
 })
 
-test('adjacent empty slots take a single run, however many they are', () => {
+test('any number of adjacent empty slots is encoded as a single run', () => {
   const slots = Array.from({ length: 16_384 }, (_, slot) => slot)
   const question = new ByteWriter()
   writeQuery(slots, new Uint32Array(16_384), slots, question)

@@ -1,4 +1,4 @@
-// A digest query to the owners of many slots: replies, refusals, retries and its end.
+// Tests multi-slot digest queries: replies, refusals, retries and completion.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -48,7 +48,7 @@ function queryOf(...ids: string[]) {
 const REFUSED = { kind: 'failed', reason: 'refused', detail: 'placement differs' } as const
 const SILENT = { kind: 'failed', reason: 'deadline', detail: '' } as const
 
-test('an owner that refuses is asked again with exponential backoff, within the deadline of the query', () => {
+test('a refused query is retried with exponential backoff until its deadline', () => {
   const { requests, ended, query } = queryOf('a', 'b')
   const times: number[] = []
   requests.shift()!.callback(REFUSED)
@@ -73,7 +73,7 @@ test('a digest query ends when all owners have refused, without further requests
   assert.deepEqual(requests, [])
 })
 
-test('an owner that is silent or unreachable is not asked again', () => {
+test('a query to an unresponsive or unreachable owner is not retried', () => {
   const { requests, query } = queryOf('a', 'b')
   requests[0]!.callback(SILENT)
   query.retry(500)

@@ -10,14 +10,14 @@ import {
 import { defaultLinkLimits } from '../../src/transport/link-ports.ts'
 
 const { pingIdleMs, silenceMs } = defaultLinkLimits()
-/** The time between two ticks, at which all these deadlines are checked. */
+/** The tick interval. All these deadlines are checked once per tick. */
 const TICK_MS = 50
 
 test('a node that was paused stops serving before its peers have evicted it', () => {
   assert.ok(PAUSE_MS + pingIdleMs + TICK_MS < silenceMs)
 })
 
-test('a node that is cut off stops being primary before its peers have evicted it', () => {
+test('a partitioned primary steps down before its peers evict it', () => {
   assert.ok(PRESENCE_MS + PRESENCE_INTERVAL_MS + pingIdleMs + TICK_MS < silenceMs)
 })
 

@@ -1,5 +1,5 @@
 /*
- * When tombstones may be purged, and how values are treated that may have been deleted before that.
+ * Tests when tombstones may be purged, and the handling of values that may have been deleted before a purge.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -9,7 +9,7 @@ import { OwnersWorld, slotOfKey, type WorldNode } from './owners-world.ts'
 
 const CALM_MS = 10_000
 
-/** For a world whose clock jumps ahead, so that no test has to simulate hours. */
+/** Jumps the simulated clock forward, so that tests need not simulate hours. */
 function leap(world: OwnersWorld, ms: number): void {
   for (const node of world.nodes) node.skewMs += ms
   world.run(100)
@@ -24,7 +24,7 @@ function lose(node: WorldNode, key: string): void {
   node.space.vanish(node.look(key).ref, 'moved')
 }
 
-/** Purges all tombstones, as if there were no room for any. */
+/** Purges all tombstones, as if the tombstone limit were zero. */
 function forgetAll(node: WorldNode): void {
   node.tombstones.limits.countMax = 0
   node.effectsOf('SET other v')
@@ -46,7 +46,7 @@ function keyIn(world: OwnersWorld, requests: readonly string[], missedBy: readon
   return key
 }
 
-test('a slot counts as repaired once it was compared with each of its owners after the given versions', () => {
+test('a slot counts as repaired up to a version once it has since been compared with every owner', () => {
   const repaired = new RepairedSlots()
   const roles = { peersOf: () => ['a', 'b'] }
   const isSince = (slot: number, ms: number): boolean => repaired.isSince(slot, ms, roles)
@@ -61,7 +61,7 @@ test('a slot counts as repaired once it was compared with each of its owners aft
   assert.equal(isSince(1, 0), false)
 })
 
-test('a tombstone is purged only once every owner was compared with since, however old it is', () => {
+test('a tombstone of any age is purged only after a later comparison with every owner', () => {
   const world = OwnersWorld.noteRecovered(3)
   const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
   const key = keyIn(world, ['SET KEY v', 'DEL KEY'], [third])
@@ -133,7 +133,7 @@ test('a value as old as purged tombstones is accepted when a quorum holds it', (
   assert.equal(first.repair.zombieCheck.counters.confirmed, 1)
 })
 
-test('a possibly deleted value is neither sent nor dropped while owners that may know more are silent', () => {
+test('a possibly deleted value is neither sent nor dropped while owners that may have newer state are unresponsive', () => {
   const world = OwnersWorld.noteRecovered(3)
   const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
   const key = keyIn(world, ['SET KEY v'])

@@ -1,4 +1,4 @@
-// Slots that move between nodes: importing, migrating, and no loss in between.
+// Tests slot handoff between nodes: importing and migrating slots without losing data.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -6,7 +6,7 @@ import { NO_MEMBER, type OwnersTable } from '../../src/replication/ownership/own
 import { dump } from '../commands/effect-pair.ts'
 import { keyOf, OwnersWorld, slotOfKey, tableOf, type WorldNode } from './owners-world.ts'
 
-/** The table `from`, but with these owners, by number, for the slots of these keys. */
+/** Copies the table `from`, assigning the slots of `keys` to `owners` (node indexes). */
 function moved(world: OwnersWorld, keys: readonly string[], owners: readonly number[]): OwnersTable {
   const { copies, members, owners: before } = world.table
   const after = Uint16Array.from(before)
@@ -36,7 +36,7 @@ function countIn(node: WorldNode, keys: readonly string[]): number {
   return keys.filter((key) => node.space.index.countOf(slotOfKey(key)) > 0).length
 }
 
-test('gained slots are streamed many in a frame, with their tombstones, and without a list of versions', () => {
+test('newly assigned slots are streamed many per frame, with their tombstones and without a version list', () => {
   const world = OwnersWorld.noteRecovered(4, 2)
   const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
   const keys = keysOf(world, 300)
@@ -74,7 +74,7 @@ test('a new owner learns which keys have expired, even in a slot without entries
   }
 })
 
-test('an owner that learns late about the new placement is asked again while another owner is silent', () => {
+test('an owner that receives the new placement late is queried again while another owner is unresponsive', () => {
   const world = OwnersWorld.noteRecovered(4, 3)
   const [first, second, third, fourth] = world.nodes as [WorldNode, WorldNode, WorldNode, WorldNode]
   const keys = keysOf(world, 100)
@@ -97,7 +97,7 @@ test('an owner that learns late about the new placement is asked again while ano
   assert.equal(fourth.recovery.isComplete(slotOfKey(keys[0]!)), false)
 })
 
-test('a slot that requests wait for is pushed to its new owner at once, without another digest query', () => {
+test('a slot with waiting requests is pushed to its new owner immediately, without another digest query', () => {
   const world = OwnersWorld.noteRecovered(4, 3)
   const [first, second, third, fourth] = world.nodes as [WorldNode, WorldNode, WorldNode, WorldNode]
   const keys = keysOf(world, 20)
@@ -177,11 +177,11 @@ test('a slot larger than a frame arrives completely, and a slot that is already 
   assert.deepEqual(dump(fourth.space), dump(second.space))
 })
 
-test('a gained slot contains writes that only the former owners had confirmed', () => {
+test('a newly assigned slot includes writes that only the former owners had acknowledged', () => {
   const world = OwnersWorld.noteRecovered(6, 3)
   const [first, second, third, fourth, fifth] = world.nodes as WorldNode[]
   const [key] = keysOf(world, 1) as [string]
-  // This write has a quorum of the present owners, none of which stays an owner; the first node has missed it.
+  // This write is on a quorum of the current owners, none of which remains an owner. The first node missed it.
   write(first!, `SET ${key} confirmed`, second!, third!)
   first!.space.vanish(first!.look(key).ref, 'moved')
   world.replace(moved(world, [key], [0, 3, 4]))
@@ -204,7 +204,7 @@ test('when an owner dies during a hand-off, the former owners supply its writes'
   assert.deepEqual([second.serves(key), second.get(key)], [true, 'confirmed'])
 })
 
-test('remaining owners confirm writes of a former primary until they have sent the new owners what they know', () => {
+test('remaining owners acknowledge writes from a former primary until they have sent their state to the new owners', () => {
   const world = OwnersWorld.noteRecovered(4, 3)
   const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
   const [key] = keysOf(world, 1) as [string]
@@ -220,7 +220,7 @@ test('remaining owners confirm writes of a former primary until they have sent t
   assert.equal(world.nodes[3]!.get(key), 'early')
 })
 
-test('a lost slot is dropped when every new owner has it, and its memory is freed', () => {
+test('a migrating slot is dropped and its memory freed once every new owner has it', () => {
   const world = OwnersWorld.noteRecovered(4, 2)
   const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
   const keys = keysOf(world, 100)
@@ -244,8 +244,8 @@ test('a lost slot is dropped when every new owner has it, and its memory is free
 })
 
 /**
- * A hundred keys of the first node go to the second, which has them, and to the third, which has more slots to
- * import.
+ * Moves 100 keys from the first node to the second, which already has them, and to the third, which also has other
+ * slots to import.
  */
 function lostToNewcomer(): { world: OwnersWorld; first: WorldNode; third: WorldNode; keys: string[] } {
   const world = OwnersWorld.noteRecovered(4, 2)
@@ -258,7 +258,7 @@ function lostToNewcomer(): { world: OwnersWorld; first: WorldNode; third: WorldN
   return { world, first, third, keys }
 }
 
-test('a new owner that is still recovering is rarely asked whether it has a migrating slot, and at once when it has recovered', () => {
+test('a new owner is polled about a migrating slot rarely while it recovers, and immediately afterwards', () => {
   const { first, keys, third, world } = lostToNewcomer()
   const { counters, limits } = first.migrating
   world.run(limits.newcomerMs - 1000)
@@ -268,7 +268,7 @@ test('a new owner that is still recovering is rarely asked whether it has a migr
   assert.equal(countIn(first, keys), 0)
 })
 
-test('a leaving node without slots asks new owners as often as other nodes do', () => {
+test('a leaving node without slots polls new owners as often as other nodes do', () => {
   const world = OwnersWorld.noteRecovered(3, 1)
   const [first, second] = world.nodes as [WorldNode, WorldNode]
   const keys = keysOf(world, 20)
@@ -368,7 +368,7 @@ test('no slot is dropped while too few of its new owners have it', () => {
   assert.equal(countIn(first, keys), 20)
 })
 
-test('a slot that comes back before it was dropped is not dropped', () => {
+test('a slot that is reassigned to its former owner before the drop is kept', () => {
   const world = OwnersWorld.noteRecovered(4, 2)
   const [first, second] = world.nodes as [WorldNode, WorldNode]
   const keys = keysOf(world, 20)
@@ -382,7 +382,7 @@ test('a slot that comes back before it was dropped is not dropped', () => {
   assert.equal(first.serves(keys[0]!), true)
 })
 
-test('importing keeps to its rate limit, from which slots that requests wait for are exempt', () => {
+test('imports respect the rate limit, except for slots with waiting requests', () => {
   const world = OwnersWorld.noteRecovered(4, 2)
   const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
   const keys = keysOf(world, 400)
@@ -436,7 +436,7 @@ test('with one copy, the new owner has all keys before it serves, and the former
   )
 })
 
-test('whatever messages are lost, a joining node ends with all its slots, and the other nodes only with theirs', () => {
+test('despite message loss, a joining node ends up with all its slots and the other nodes keep only their own', () => {
   for (let seed = 1; seed <= 3; seed++) {
     const world = new OwnersWorld(4, 3, seed)
     world.run(300)
@@ -460,7 +460,7 @@ test('whatever messages are lost, a joining node ends with all its slots, and th
   }
 })
 
-test('an evicted node does not count towards the recovery quorum for writes confirmed without it', () => {
+test('an evicted node does not count toward the recovery quorum for writes committed without it', () => {
   const world = OwnersWorld.noteRecovered(3)
   const { migrating } = world.nodes[1] as WorldNode
   const key = keyOf(world, 0)
@@ -471,7 +471,7 @@ test('an evicted node does not count towards the recovery quorum for writes conf
   assert.deepEqual([migrating.isHeld(slot), migrating.neededPastOwners(slot)], [true, true])
 })
 
-test('until all old primaries have yielded, only slots that requests wait for are queried', () => {
+test('until all old primaries have yielded, only slots with waiting requests are queried', () => {
   const world = OwnersWorld.noteRecovered(4, 2)
   const [first] = world.nodes as [WorldNode]
   const takenOver = first.recovery.onTakenOver.bind(first.recovery)
@@ -491,7 +491,7 @@ test('until all old primaries have yielded, only slots that requests wait for ar
   assert.equal(first.recovery.pendingCount, 0)
 })
 
-test('a leaving node with clients asks the new owners about few slots at a time, and pauses while they import', () => {
+test('a leaving node with clients queries the new owners a few slots at a time, and pauses while they import', () => {
   const world = OwnersWorld.noteRecovered(4, 2)
   const leaving = world.nodes[3]!
   leaving.isServing = true

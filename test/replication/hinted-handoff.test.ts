@@ -1,5 +1,5 @@
-// Hinted handoff: an owner that is back gets the present values of the keys it missed, within limits, and a repair if
-// hints were dropped.
+// Tests hinted handoff: a returning owner receives the current values of the keys it missed, subject to limits, and is
+// repaired if hints were dropped.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -19,7 +19,7 @@ function pair(): { world: OwnersWorld; first: WorldNode; second: WorldNode } {
   return { world, first, second }
 }
 
-test('an owner that is back gets each missed key once, with its present value', () => {
+test('a returning owner receives each missed key once, with its current value', () => {
   const { world, first, second } = pair()
   miss(first, 'SET a 1')
   miss(first, 'APPEND a 2')
@@ -38,7 +38,7 @@ test('an owner that is back gets each missed key once, with its present value', 
   assert.deepEqual(first.hints.rows(), [])
 })
 
-test('a removal is handed off as a tombstone, and never brings an older value back', () => {
+test('a delete is handed off as a tombstone and never resurrects an older value', () => {
   const { world, first, second } = pair()
   const bytes = first.effectsOf('SET k old')
   second.take('n0', bytes)
@@ -60,7 +60,7 @@ test("a hint older than the owner's entry changes nothing there", () => {
   assert.equal(first.hints.count, 0)
 })
 
-test('hints keep keys as bytes, for each database separately', () => {
+test('hints store keys as bytes, per database', () => {
   const { world, first, second } = pair()
   const key = Buffer.from([0, 255, 128, 13, 10])
   first.run('SELECT 3')
@@ -77,7 +77,7 @@ test('hints keep keys as bytes, for each database separately', () => {
   assert.deepEqual(dump(second.space), dump(first.space))
 })
 
-test('hints above the limits of one owner are dropped and counted, and a repair replaces them', () => {
+test('hints over the per-owner limits are dropped and counted, and a repair replaces them', () => {
   for (const limit of [{ countPerPeerMax: 5 }, { bytesPerPeerMax: 5 * (3 + HINT_OVERHEAD_BYTES) }]) {
     const { world, first, second } = pair()
     Object.assign(first.hints.limits, limit)
@@ -93,7 +93,7 @@ test('hints above the limits of one owner are dropped and counted, and a repair 
   }
 })
 
-test('hints above the limits of all owners together are dropped as well', () => {
+test('hints over the global limits are also dropped', () => {
   for (const limit of [{ countMax: 6 }, { bytesMax: 6 * (3 + HINT_OVERHEAD_BYTES) }]) {
     const world = OwnersWorld.noteRecovered(3)
     const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
@@ -132,7 +132,7 @@ test('hints that could not be delivered are kept and sent again', () => {
   for (let i = 0; i < 10; i++) miss(first, `SET k${i} v`)
   world.cut(0, 1)
   first.hints.onPeerUp('n1')
-  // The key changes while its portion is being sent: there is one hint, not two.
+  // The key changes while its batch is in flight: there is one hint, not two.
   miss(first, 'SET k3 w')
   world.run(6000)
   assert.deepEqual([first.hints.count, first.hints.counters.hintedReplayed], [10, 0])
@@ -146,7 +146,7 @@ test('hints that could not be delivered are kept and sent again', () => {
   assert.deepEqual(dump(second.space), dump(first.space))
 })
 
-test('hints are sent in portions, and no faster than the pace', () => {
+test('hints are sent in batches, within the rate limit', () => {
   const { world, first, second } = pair()
   Object.assign(first.hints.limits, { portionKeys: 10, keysPerTick: 30 })
   world.run(20)
@@ -162,7 +162,7 @@ test('hints are sent in portions, and no faster than the pace', () => {
   assert.deepEqual(dump(second.space), dump(first.space))
 })
 
-test('hints for long values keep to the byte limit of the pace', () => {
+test('hints for large values respect the byte rate limit', () => {
   const { world, first, second } = pair()
   Object.assign(first.hints.limits, { portionKeys: 4, bytesPerTick: 200_000 })
   first.transfers.limits.frameBytes = 50_000
@@ -175,7 +175,7 @@ test('hints for long values keep to the byte limit of the pace', () => {
   assert.deepEqual(dump(second.space), dump(first.space))
 })
 
-test('an entry too long for a frame is dropped and counted, and all others arrive', () => {
+test('an entry too large for a frame is dropped and counted, and all others arrive', () => {
   const { world, first, second } = pair()
   first.transfers.limits.entryBytesMax = 1000
   miss(first, `SET long ${'x'.repeat(2000)}`)

@@ -9,7 +9,7 @@ import type { VerbRow } from '../../src/transport/verbs.ts'
 
 const SLOTS = 16_384
 
-/** The import queue of an empty node; the test answers each request. */
+/** The import queue of an empty node. The test supplies the reply to each request. */
 class Stage {
   readonly requests: Callback[] = []
   readonly verbs: string[] = []
@@ -92,7 +92,7 @@ test('a slot that is queued again while others leave the queue is neither lost n
   assert.deepEqual([stage.importing.queuedCount, stage.importing.underWayCount], [0, 0])
 })
 
-test('an empty slot is streamed, also at a second try; a partly filled slot is compared', () => {
+test('an empty slot is streamed, even on a retry; a partially filled slot is compared', () => {
   for (const [keys, isNew, verb] of [
     [0, true, 'stream'],
     [0, false, 'stream'],
@@ -126,7 +126,7 @@ function answerAfter(stage: Stage, tookMs: number, isServing: boolean): void {
   stage.requests.at(-1)!({ kind: 'answer', fields, body, bytes: body, start: 0, end: 1 } as never)
 }
 
-test('a stream pauses between frames when clients of its source wait longer, except for slots that requests wait for', () => {
+test('a stream pauses between frames when client latency rises at its source, except for slots with waiting requests', () => {
   for (const [isServing, isHot, isYielding, rests] of [
     [true, false, true, true],
     [false, false, true, false],
@@ -151,7 +151,7 @@ test('a stream pauses between frames when clients of its source wait longer, exc
   }
 })
 
-test('a stream that gives way to clients goes on at once when a request waits for one of its slots', () => {
+test('a throttled stream resumes immediately when a request waits for one of its slots', () => {
   const stage = new Stage()
   for (let slot = 0; slot < 64; slot++) stage.want(slot, `${slot}`, yes)
   stage.importing.pump()

@@ -1,5 +1,5 @@
 /*
- * The owners of slots as lists, and that who asks many slots the same thing is answered slot by slot all the same.
+ * Tests the per-slot owner lists, which are shared between slots with identical owners.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -8,14 +8,14 @@ import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 
 const members = ['a', 'b', 'c', 'd']
 
-/** The owners of each slot, by what `ownersOf` says of it. */
+/** Builds an owners table by calling `ownersOf` for each slot. */
 function table(copies: number, ownersOf: (slot: number) => readonly number[]): OwnersTable {
   const owners = new Uint16Array(SLOT_COUNT * copies)
   for (let slot = 0; slot < SLOT_COUNT; slot++) owners.set(ownersOf(slot), slot * copies)
   return { members, copies, owners }
 }
 
-test('slots with the same owners in the same order share one list, wherever they are', () => {
+test('slots with the same owners in the same order share one list, even if they are not adjacent', () => {
   const lists = new OwnerLists(
     table(3, (slot) => (slot === 9 ? [1, 0, 2] : slot % 100 < 50 ? [0, 1, 2] : [1, 2, 3])),
   )
@@ -28,7 +28,7 @@ test('slots with the same owners in the same order share one list, wherever they
   assert.equal(lists.all.length, 3)
 })
 
-test('an empty place in the table means no owner', () => {
+test('an empty table entry means no owner', () => {
   const lists = new OwnerLists(table(3, () => [2, 0, NO_MEMBER]))
   assert.deepEqual(lists.of(5), ['c', 'a'])
 })

@@ -1,7 +1,7 @@
 /*
- * Owners world: several owners of the same slots, with all parts of replication, joined by a simulated network that
- * delays, loses, cuts and kills as the test says. Time is virtual and random numbers come from a seed, so one seed
- * gives one run. The test itself delivers effects, to the nodes it chooses.
+ * Simulates several owners of the same slots, each with the full set of replication components. The test controls
+ * message delay and loss, link failures and crashes, and delivers effects itself to the nodes it chooses. Time is
+ * virtual, and a run is deterministic for a given seed.
  */
 
 import { areFields } from '../../gossip/index.ts'
@@ -56,7 +56,7 @@ export function slotOfKey(key: string): number {
   return slotOf(Buffer.from(key, 'latin1'), 0, key.length)
 }
 
-/** A key in a slot whose first owner has this number. */
+/** Returns a key whose first owner is node number `first`. */
 export function keyOf(world: OwnersWorld, first: number, from = 0): string {
   for (let i = from; ; i++) if (world.firstOwner(slotOfKey(`k${i}`)) === first) return `k${i}`
 }
@@ -87,14 +87,11 @@ export class WorldNode implements PeerPort {
   readonly readIndex: ReadIndex
   readonly answers: OwnerReplies
   readonly repair: MeshAntiEntropy
-  /** 0: only when the test requests it. */
+  /** If 0, repair runs only when the test requests it. */
   repairIntervalMs = 0
   /** The offset of this node's wall clock. */
   skewMs = 0
-  /**
-   * How much time passes between two readings of the clock while migrating slots are dropped, and how many readings
-   * there were.
-   */
+  /** How far the clock advances on each read while migrating slots are dropped, and the number of reads so far. */
   lookUs = 0
   looks = 0
   readonly session = ownSession()
@@ -106,9 +103,9 @@ export class WorldNode implements PeerPort {
   readonly buried = new Set<string>()
   readonly waiting = new Set<number>()
   readonly recoveredSlots: number[] = []
-  /** Slots for which this node reports that effects wait for full entries. */
+  /** Slots for which this node reports pending pulls (effects waiting for full entries). */
   readonly pulling = new Set<number>()
-  /** Requests sent, by verb. */
+  /** Log of sent requests. */
   readonly requests: { to: string; verb: string; bytes: number }[] = []
   hasWoken = false
 
@@ -374,11 +371,11 @@ export class OwnersWorld {
   batches = 0
   lossShare = 0
   latencyMs = 1
-  /** Additional delay of the messages of these nodes. */
+  /** Extra delay for messages sent by these nodes. */
   readonly latenessMs = new Map<string, number>()
   /** These nodes do not know the new owners yet, and refuse queries about slots. */
   readonly unaware = new Set<string>()
-  /** These nodes import more slots than this world has, and do not announce that they have recovered. */
+  /** Nodes that act as if they were still importing other slots, and so do not announce readiness. */
   readonly busy = new Set<string>()
   readonly #dead = new Set<string>()
   readonly #cut = new Set<string>()
@@ -392,7 +389,7 @@ export class OwnersWorld {
     this.#tick()
   }
 
-  /** Nodes that are connected and have recovered all slots. */
+  /** Creates a simulation whose nodes are connected and have recovered all slots. */
   static noteRecovered(count: number, copies = Math.min(3, count)): OwnersWorld {
     const world = new OwnersWorld(count, copies)
     world.run(200)
@@ -454,7 +451,7 @@ export class OwnersWorld {
     return node
   }
 
-  /** Restarts a dead node with an empty memory. */
+  /** Restarts a dead node with no data. */
   restart(number: number): WorldNode {
     const node = this.#make(number)
     this.nodes[number] = node

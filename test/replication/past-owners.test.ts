@@ -1,4 +1,4 @@
-// Whose word is needed after the owners of a slot have changed.
+// Tests which former owners must reply before a slot can recover after an ownership change.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -14,7 +14,7 @@ import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 
 const SLOT = 7
 
-/** Every slot is owned by these. */
+/** Builds a table in which `members` own every slot. */
 function table(...members: string[]): OwnersTable {
   const owners = Uint16Array.from({ length: SLOT_COUNT * members.length }, (_, at) => at % members.length)
   return { members, copies: members.length, owners }
@@ -52,7 +52,7 @@ test('when one of three owners is gone, the other two are enough', () => {
   assert.equal(past.haveReplied(SLOT, words({ b: HEARD_COMPLETE, c: HEARD, d: HEARD }), 'b'), false)
 })
 
-test('the need for former owners stays until the slot has recovered, even if its owners change again', () => {
+test('former owners remain required until the slot has recovered, even if ownership changes again', () => {
   const past = new PastOwners()
   const [first, second, third] = [table('a', 'b', 'c'), table('c', 'd', 'e'), table('d', 'e', 'f')]
   past.onOwners(first, second)
@@ -100,7 +100,7 @@ test('a placement without owners, or with the same owners, adds no former owners
   assert.deepEqual(past.of(SLOT), ['a', 'b', 'c'])
 })
 
-test('former owners no longer count once an owner has lost what it confirmed after the change', () => {
+test('former owners no longer count once an owner has lost writes it acknowledged after the change', () => {
   const past = new PastOwners()
   const [first, second] = [table('b', 'd'), table('b', 'c', 'd')]
   past.onBirth('b', 100)
@@ -147,7 +147,7 @@ test('recovery does not wait for a node that was marked as lost while it owned s
   assert.equal(past.haveReplied(SLOT, words({ b: HEARD }), 'b'), false)
 })
 
-test('of more than 32 changes of owners the oldest are forgotten', () => {
+test('only the latest 32 ownership changes are kept', () => {
   const past = new PastOwners()
   for (let i = 0; i < 40; i++) {
     past.forgetSlot(i)
@@ -157,14 +157,14 @@ test('of more than 32 changes of owners the oldest are forgotten', () => {
   assert.deepEqual(past.of(38), ['a39', 'a38'])
 })
 
-test('each change of owners gets a number', () => {
+test('each ownership change gets a number', () => {
   const past = new PastOwners()
   const [first, second] = [table('a', 'b'), table('b', 'c')]
   assert.deepEqual([past.follow(first), past.follow(first), past.follow(second)], [1, 1, 2])
   assert.deepEqual(past.of(SLOT), ['a', 'b'])
 })
 
-test('slots are equal only if they need the same former owners of each change', () => {
+test('slots are equivalent only if they require the same former owners for each change', () => {
   const past = new PastOwners()
   const [first, second, third] = [table('a', 'b', 'c'), table('c', 'd', 'e'), table('d', 'e', 'f')]
   // The slot had other owners at first, if only in another order.
@@ -199,12 +199,13 @@ test('adjacent slots share one list of former owners only if they need the same 
   assert.deepEqual(past.of(SLOT + 1), ['c', 'd', 'e', 'a', 'b'])
 })
 
-test('a restarted node waits for the former owner that may know more', () => {
-  // It has lost its memory, and has seen only those two own the slot: one was given up before, the other one is silent.
+test('a restarted node waits for the former owner that may have newer data', () => {
+  // The node lost its state and has seen only these two own the slot: one was evicted earlier, the other is
+  // unresponsive.
   const past = new PastOwners()
   past.onOwners(NO_TABLE, table('given up', 'silent'))
   past.onOwners(table('given up', 'silent'), table('anew'))
   assert.equal(past.haveReplied(SLOT, words({ 'given up': HEARD_COMPLETE }), 'anew'), false)
-  // What it said before: simulated seed 10858 with 1,024 slots lost an acknowledged write.
+  // The old result: with it, simulation seed 10858 (1,024 slots) lost an acknowledged write.
   assert.equal(past.haveReplied(SLOT, words({ 'given up': HEARD_RECOVERED }), 'anew'), true)
 })

@@ -1,4 +1,4 @@
-// Slots in recovery: found by their phase, whatever was added or removed in between.
+// Tests the lookup of recovering slots by phase while slots are added and removed.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'

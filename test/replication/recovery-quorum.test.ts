@@ -1,5 +1,6 @@
 /*
- * May a slot go on with what was said of it? What holds for a slot is concluded for its neighbour only if all is the same.
+ * Tests whether a slot has enough replies for recovery to proceed. The result for one slot is reused for its neighbor
+ * only if all inputs are identical.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -16,7 +17,7 @@ import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 const ATTEMPTS_MAX = 14
 const NO_EVENTS = { onAnswer() {}, onEnd() {}, onRecovering() {}, onLost() {} }
 
-/** Node a among b, c, d and e, all of whom answer: all slots belong to a, b and c, by what each has said of them. */
+/** Node a with responsive peers b, c, d and e. All slots belong to a, b and c, and the test sets each node's replies. */
 class Stage {
   readonly pending = new PendingSlots()
   readonly past = new PastOwners()
@@ -43,7 +44,7 @@ class Stage {
     }
   }
 
-  /** These slots had other owners before, by number: d, e and b. */
+  /** Gives these slots former owners, by node index (default: d, e and b). */
   owe(first: number, last = SLOT_COUNT - 1, owners = [3, 4, 1]): void {
     const members = ['a', 'b', 'c', 'd', 'e']
     const now = Uint16Array.from({ length: 3 * SLOT_COUNT }, (_, at) => at % 3)
@@ -63,7 +64,7 @@ class Stage {
   }
 }
 
-test('of adjacent slots only those with enough replies continue', () => {
+test('among adjacent slots, only those with enough replies proceed', () => {
   const stage = new Stage([1, 2, 3, 4, 5], false)
   stage.say('b', [OWNED | COMPLETE, OWNED | COMPLETE, OWNED, 0, OWNED | COMPLETE])
   assert.deepEqual(stage.mayGoOn([1, 2, 3, 4, 5]), [true, true, false, false, true])
@@ -78,14 +79,14 @@ test('later replies are counted', () => {
   assert.deepEqual(stage.mayGoOn([1, 2]), [true, true], 'all owners have answered')
 })
 
-test('a node without data for a slot needs more replies for it than for its neighbour', () => {
+test('a slot without local data needs more replies than its neighbor', () => {
   const stage = new Stage([1, 2, 3], false)
   stage.say('b', [OWNED | COMPLETE, OWNED | COMPLETE, OWNED | COMPLETE])
   stage.whole.delete(2)
   assert.deepEqual(stage.mayGoOn([1, 2, 3]), [true, false, true])
 })
 
-test('a slot waits for its former owner, its neighbour does not', () => {
+test('a slot waits for its former owner while its neighbor proceeds', () => {
   const stage = new Stage([1, 2, 3], false)
   stage.owe(2, 2, [0, 1, 3])
   stage.say('b', [OWNED | COMPLETE, OWNED | COMPLETE, OWNED | COMPLETE])
@@ -97,13 +98,13 @@ test('a slot waits for its former owner, its neighbour does not', () => {
 test('a claim waits for the primary of its own slot, not for that of the adjacent slot', () => {
   const stage = new Stage([1, 2, 3], true)
   stage.say('b', [OWNED | COMPLETE, OWNED | COMPLETE, OWNED | COMPLETE])
-  // The digest query is not over: c has yet to answer.
+  // The digest query is still in progress: c has not replied yet.
   Object.defineProperty(stage.query, 'isOver', { value: false })
   stage.pending.holders[2] = 'c'
   assert.deepEqual(stage.mayGoOn([1, 2, 3]), [true, false, true])
 })
 
-test('a slot that needs former owners waits for them, its neighbour does not', () => {
+test('a slot that needs former owners waits for them while its neighbor proceeds', () => {
   const stage = new Stage([1, 2, 3], false)
   stage.owe(2)
   stage.say('b', [
@@ -122,7 +123,8 @@ test('a slot that needs former owners waits for them, its neighbour does not', (
 test('the result for a recovered slot is not reused for other slots', () => {
   const stage = new Stage([1, 2], false)
   stage.owe(1)
-  // Enough of those before: but today's other owners wait themselves, and vouch for nobody who does not.
+  // Enough former owners have replied, but the other current owners are still waiting for theirs, so their replies do
+  // not count for a slot that needs no former owners.
   stage.say('b', [OWNED | COMPLETE | NEEDS_PAST, OWNED | COMPLETE | NEEDS_PAST])
   stage.say('d', [COMPLETE, COMPLETE])
   stage.say('e', [0, 0])

@@ -1,4 +1,7 @@
-/* What a primary does when a replica refuses an effect: it cannot know which of them is right, and makes both equal. */
+/*
+ * Tests how a primary handles an effect that a replica refuses: it cannot know which copy is right, so it reconciles
+ * the two.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { MeshReplication } from '../../src/mesh/replication.ts'
@@ -39,6 +42,6 @@ test('a replica that refuses an effect because of a gap, a promise or a newer en
   for (const reason of ['gap', 'outranked', 'ahead'] as const) assert.equal(hintsAfter(reason), 1, reason)
 })
 
-test('an effect refused because of its impossible version becomes no hint', () => {
+test('an effect refused for an impossible version creates no hint', () => {
   assert.equal(hintsAfter('skewed'), 0)
 })

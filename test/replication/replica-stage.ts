@@ -1,6 +1,6 @@
 /*
- * Replica stage: owners of the same slots, each a whole node with a replica and tombstones, without a network. The
- * test delivers effects, pulls and entries between them and controls the time.
+ * Test harness with several owners of the same slots and no network. Each owner is a full node with a replica and
+ * tombstones. The test delivers effects, pulls and entries between them and controls time.
  */
 import { Args } from '../../resp/index.ts'
 import { Config } from '../../src/config/index.ts'
@@ -47,7 +47,7 @@ export class Owner {
   /** The offset of this owner's wall clock. */
   skewMs = 0
   isFull = false
-  /** Whether the owner knows its promises. */
+  /** Whether the owner knows which terms it has promised. */
   isInformed = true
   readonly #stage: Stage
   promisedTerm = 0
@@ -96,7 +96,7 @@ export class Owner {
     return reply
   }
 
-  /** The same, but returns its effects. */
+  /** Like run(), but returns the request's effects. */
   effectsOf(request: string): Buffer {
     this.run(request)
     const bytes = this.node.effects.out.copy()
@@ -127,7 +127,7 @@ export class Owner {
     return out.copy()
   }
 
-  /** Delivers the reply to the oldest open pull. */
+  /** Delivers the reply to the oldest pending pull. */
   onPulled(bytes: Buffer | null): void {
     const { database, key } = this.requests.shift()!
     this.replica.onPulled(database, key, bytes, this.nowMs)

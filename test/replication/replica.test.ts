@@ -49,7 +49,7 @@ test('a gap fetches the full entry once, and its batch waits for it', () => {
   assert.deepEqual([replica.replica.pulls.size, replica.replica.counters.pulls], [0, 1])
 })
 
-test('a batch is acknowledged when it has arrived and no effect up to it waits or was refused', () => {
+test('a batch is acknowledged once it has arrived and no effect up to it is pending or refused', () => {
   const { primary, replica } = behind()
   const has = (batch: number): boolean => replica.replica.hasApplied('owner-0', batch)
   assert.equal(has(1), false, 'nothing has come')
@@ -102,7 +102,7 @@ test('a pull that fails or always returns an older entry ends as a refused gap, 
   assert.equal(replica.replica.pulls.waitCount, 0)
 })
 
-test('a full entry that arrives by another way closes the gap as well', () => {
+test('a full entry that arrives by another path also closes the gap', () => {
   const { primary, replica } = behind()
   replica.take({ number: 1, bytes: primary.effectsOf('RPUSH l b') })
   replica.take({ number: 2, previous: 1, bytes: primary.effectsOf('SET l now-a-string') })
@@ -116,7 +116,7 @@ test('a full entry that arrives by another way closes the gap as well', () => {
   assert.deepEqual(again.replica.replica.acknowledgementFor('owner-0').waiting, [])
 })
 
-test('if the primary no longer knows a key because it expired, the replica drops its older value as well', () => {
+test('if a key has expired on the primary, the replica drops its older value too', () => {
   const { stage, primary, replica } = behind()
   replica.replica.onTransfer(primary.entryOf('l'), stage.nowMs)
   primary.effectsOf('RPUSH l missed')
@@ -130,7 +130,7 @@ test('if the primary no longer knows a key because it expired, the replica drops
   assert.deepEqual(replica.replica.acknowledgementFor('owner-0').waiting, [])
 })
 
-test('an expired key is recorded as expired, with or without an older value here, and forgotten when the primary forgets it', () => {
+test('an expiry is recorded with or without an older local value, and purged when the primary purges it', () => {
   const stage = new Stage(3)
   const [notifier, holder, newcomer] = stage.owners as [Owner, Owner, Owner]
   for (const { tombstones } of stage.owners) tombstones.keepsExpired = true
@@ -150,7 +150,7 @@ test('an expired key is recorded as expired, with or without an older value here
   }
 })
 
-test('after a change of primary the new primary is asked if the former one does not reply', () => {
+test('after a primary change, the new primary is queried if the former one does not reply', () => {
   const stage = new Stage(3)
   const [old, young, replica] = stage.owners as [Owner, Owner, Owner]
   old.effectsOf('RPUSH l a')
@@ -229,7 +229,7 @@ test('a malformed effect is refused with all effects after it, and does no harm'
   assert.ok(isPossibleVersion(replica.space.hlc.last))
 })
 
-test('effects that build on a version are never taken for full entries', () => {
+test('effects with a base version are never mistaken for full entries', () => {
   const { stage, primary, replica } = behind()
   const { refusals } = replica.replica.onTransfer(primary.effectsOf('RPUSH l b'), stage.nowMs)
   assert.deepEqual(
@@ -238,7 +238,7 @@ test('effects that build on a version are never taken for full entries', () => {
   )
 })
 
-test('a version is taken whatever the clock of the replica, unless no clock can have produced it', () => {
+test('a version is accepted regardless of the replica clock, unless no clock could have produced it', () => {
   const stage = new Stage(2)
   const [primary, replica] = stage.owners as [Owner, Owner]
   const impossible = Number.MAX_SAFE_INTEGER
@@ -273,7 +273,7 @@ test('missing batches are reported as lost until the sender no longer waits for 
   assert.equal(replica.replica.counters.lostBatches, 1)
 })
 
-test('a repeated batch changes nothing, and is never acknowledged for more than was applied', () => {
+test('a duplicate batch changes nothing and is never acknowledged beyond what was applied', () => {
   const { owners } = new Stage(2)
   const [primary, replica] = owners as [Owner, Owner]
   const first = Buffer.concat([primary.effectsOf('SET k v'), primary.effectsOf('RPUSH l a')])
@@ -286,7 +286,7 @@ test('a repeated batch changes nothing, and is never acknowledged for more than 
   assert.deepEqual(dump(replica.space), before)
 })
 
-test('an effect that a repair has overtaken is confirmed, because the local entry builds on it', () => {
+test('an effect overtaken by a repair is acknowledged, because the local entry includes it', () => {
   const { owners, nowMs } = new Stage(2)
   const [primary, replica] = owners as [Owner, Owner]
   const effects = ['SADD s a', 'SADD s b', 'DEL s'].map((request) => primary.effectsOf(request))
@@ -296,7 +296,7 @@ test('an effect that a repair has overtaken is confirmed, because the local entr
   assert.equal(replica.look('s').here, 'tombstone')
 })
 
-test('a restarted owner confirms nothing before it has learnt its promises', () => {
+test('a restarted owner acknowledges nothing until it has recovered its promises', () => {
   for (const promisedTerm of [0, 9]) {
     const { owners } = new Stage(2)
     const [primary, replica] = owners as [Owner, Owner]
@@ -337,7 +337,7 @@ test('above its limits the replica refuses effects, or reports whole batches as 
   assert.deepEqual(lost, [{ after: 5, upTo: 8 }])
 })
 
-test('exceptions above the limit are reported for larger ranges, never omitted', () => {
+test('acknowledgment exceptions over the limit are merged into larger ranges, never omitted', () => {
   const { owners } = new Stage(2)
   const [primary, replica] = owners as [Owner, Owner]
   replica.replica.limits.exceptionsMax = 3
@@ -411,7 +411,7 @@ test('a collection can be replaced whatever the names of adjacent keys are', () 
   assert.equal(replica.tombstones.count, 0)
 })
 
-test('a forgotten sender gets no acknowledgements', () => {
+test('a removed sender gets no acknowledgments', () => {
   const { primary, replica } = behind()
   replica.take({ number: 7, bytes: primary.effectsOf('RPUSH l b') }, NOWHERE)
   replica.replica.forget('owner-0')

@@ -1,6 +1,6 @@
 /*
- * Anti-entropy: owners exchange only the entries in which they differ, equal owners compare at almost no cost, and
- * the interval depends on the results.
+ * Tests anti-entropy: owners exchange only the entries that differ, comparing in-sync owners is nearly free, and the
+ * interval adapts to the results.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -8,7 +8,7 @@ import { OwnersWorld, slotOfKey, tableOf, type WorldNode } from './owners-world.
 
 const CALM_MS = 10_000
 
-/** Removes the key at this node without a trace. */
+/** Removes the key from this node without leaving a tombstone. */
 function lose(node: WorldNode, key: string): void {
   const { ref } = node.look(key)
   assert.notEqual(ref, 0, `${node.id} has ${key}`)
@@ -49,7 +49,7 @@ function areEqual(world: OwnersWorld): boolean {
   })
 }
 
-test('two equal owners detect that by their Merkle roots, in less than a kilobyte', () => {
+test('two in-sync owners compare Merkle roots in less than a kilobyte', () => {
   const world = OwnersWorld.noteRecovered(2)
   for (let i = 0; i < 500; i++) write(world, `SET k${i} v`)
   write(world, 'DEL k7')
@@ -104,7 +104,7 @@ test('one differing key of many in a slot is found without listing the others', 
   assert.ok(second.has('{one}4711'))
 })
 
-test('defect 3: with more nodes than copies only shared slots are compared, and keys that a peer does not own are not removed', () => {
+test('bug 3: with more nodes than copies, only shared slots are compared and keys a peer does not own are kept', () => {
   const world = OwnersWorld.noteRecovered(5, 2)
   for (let i = 0; i < 1000; i++) write(world, `SET k${i} v`)
   world.run(CALM_MS)
@@ -135,7 +135,7 @@ test('keys that have expired or are about to do not count as differences', () =>
   for (let i = 0; i < 200; i++) write(world, `SET k${i} v PX ${CALM_MS + 10 * i}`)
   for (let ms = 0; ms < 2 * CALM_MS; ms += 500) {
     repairAll(world, 500)
-    // Each owner samples other keys, so each has seen others expire.
+    // Each owner samples different keys, so each has expired a different subset.
     for (let i = 0; i < 200; i++) (i % 2 === 0 ? first : second).look(`k${i}`)
   }
   const { pulled, pushed } = repaired(world)
@@ -168,7 +168,7 @@ test('an evicted key is not brought back by an owner that still has it', () => {
   assert.deepEqual([first.has(key), second.has(key)], [false, false])
 })
 
-test('recent versions are not compared, because their effects are still on the way', () => {
+test('recent versions are not compared, because their effects are still in flight', () => {
   const world = OwnersWorld.noteRecovered(2)
   const [first, second] = world.nodes as [WorldNode, WorldNode]
   for (let i = 0; i < 100; i++) write(world, `SET k${i} v`)
@@ -204,7 +204,7 @@ test('a difference is repaired within the interval, even after an hour without a
   }
 })
 
-test('after a change of placement owners compare soon', () => {
+test('a placement change triggers an early comparison', () => {
   const world = OwnersWorld.noteRecovered(2)
   const [first] = world.nodes as [WorldNode, WorldNode]
   first.repairIntervalMs = 60_000
@@ -215,7 +215,7 @@ test('after a change of placement owners compare soon', () => {
   assert.ok(rowOf().dueInMs <= 2000)
 })
 
-test('after a difference or a failure owners compare soon, and then back off to the interval', () => {
+test('a difference or failure triggers an early comparison, then comparisons back off to the interval', () => {
   const world = OwnersWorld.noteRecovered(2)
   const [first, second] = world.nodes as [WorldNode, WorldNode]
   const { antiEntropy } = first.repair
@@ -253,7 +253,7 @@ test('a repair of one slot leaves the others alone', () => {
   assert.equal(first.repair.antiEntropy.counters.slotsCompared, 2)
 })
 
-test('the comparison with an owner that is silent or recovering is postponed', () => {
+test('comparison with an unresponsive or recovering owner is postponed', () => {
   const world = OwnersWorld.noteRecovered(2)
   const [first, second] = world.nodes as [WorldNode, WorldNode]
   for (let i = 0; i < 100; i++) write(world, `SET k${i} v`)
@@ -271,7 +271,7 @@ test('the comparison with an owner that is silent or recovering is postponed', (
   assert.ok(second.has('k1'))
 })
 
-test('a large comparison is spread over rounds, and pauses for clients while the event loop is late', () => {
+test('a large comparison is spread over event loop iterations and yields to clients while the loop lags', () => {
   const world = OwnersWorld.noteRecovered(2)
   const [first, second] = world.nodes as [WorldNode, WorldNode]
   const value = 'x'.repeat(2000)

@@ -1,4 +1,4 @@
-// What an owner must know before it speaks for a slot, and what it never claims to know.
+// Tests slot recovery: the state an owner must have before it is authoritative for a slot.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -126,7 +126,7 @@ test('a restarted node has all its entries again before it becomes ready and ser
   assert.equal(again.serves(keyOf(world, 0)), true)
 })
 
-test('a restarted node needs both other owners, because either may hold a write it had confirmed', () => {
+test('a restarted node needs both other owners, because either may hold a write it had acknowledged', () => {
   const { world, nodes, key } = three()
   const [first, , third] = nodes
   write(first, `SET ${key} confirmed`, third)
@@ -153,7 +153,7 @@ test('the reply of an owner without data for a slot does not count', () => {
   world.mend()
   world.cut(1, 2)
   world.cut(0, 2)
-  // The second is up but knows nothing; only the first hears it.
+  // The second node is up but has no data, and only the first can reach it.
   first.roles.demote(slotOfKey(key))
   world.run(1000)
   assert.equal(again.recovery.isComplete(slotOfKey(key)), false)
@@ -202,10 +202,10 @@ test("nodes with different placements refuse each other's queries", () => {
   assert.deepEqual([before, second.serves(key)], [false, true])
 })
 
-test('an owner that has granted a claim refuses effects of other nodes, so that no other node can confirm a write', () => {
+test('an owner that has granted a claim refuses effects from other nodes, so they cannot commit a write', () => {
   const { world, nodes, key } = three()
   const [first, second, third] = nodes
-  // The first is slow, not dead: the others no longer believe in it.
+  // The first node is only slow, but the others consider it dead.
   second.buried.add('n0')
   third.buried.add('n0')
   world.refresh(false)
@@ -220,7 +220,7 @@ test('an owner that has granted a claim refuses effects of other nodes, so that 
   write(second, `SET ${key} v`, third)
 })
 
-test('a deposed primary stops serving, and has all confirmed writes before it serves again', () => {
+test('a deposed primary stops serving, and has all committed writes before it serves again', () => {
   const { world, nodes, key } = three()
   const [first, second, third] = nodes
   const slot = slotOfKey(key)
@@ -236,7 +236,7 @@ test('a deposed primary stops serving, and has all confirmed writes before it se
   second.buried.clear()
   third.buried.clear()
   world.refresh(false)
-  // A refusal has told the first that it is behind.
+  // A refusal has shown the first node that it is behind.
   first.roles.demote(slot)
   assert.equal(first.serves(key), false)
   world.run(600)
@@ -244,7 +244,7 @@ test('a deposed primary stops serving, and has all confirmed writes before it se
   assert.deepEqual([second.serves(key), second.claims.holderOf(slot)], [false, 'n0'])
 })
 
-/** The others take the first for dead, and the second acts in its place; the first does not know. */
+/** The other nodes consider the first dead and the second takes over as primary. The first is unaware of this. */
 function contested(): { world: OwnersWorld; nodes: Three; key: string } {
   const all = three()
   const [, second, third] = all.nodes
@@ -257,7 +257,7 @@ function contested(): { world: OwnersWorld; nodes: Three; key: string } {
 }
 
 // Guards src/store/conflict-rule.ts: the higher term wins, whichever version is later.
-test('an unconfirmed write of a deposed primary loses to an earlier confirmed write of its successor', () => {
+test('an uncommitted write from a deposed primary loses to an earlier committed write from its successor', () => {
   const { world, nodes, key } = three()
   const [first, second, third] = nodes
   world.kill(0)
@@ -317,7 +317,7 @@ test('a claim is granted only when no effect in its slot waits for a full entry'
   assert.equal(second.serves(key), true)
 })
 
-test('slots that requests wait for recover first', () => {
+test('slots with waiting requests recover first', () => {
   const { world, nodes, key } = three()
   const [first, second, third] = nodes
   for (let i = 0; i < 200; i++) write(first, `SET ${keyOf(world, 0, i * 3)} v`, third)
@@ -331,7 +331,7 @@ test('slots that requests wait for recover first', () => {
   assert.equal(second.recoveredSlots[0], last)
 })
 
-/** Slots in a question, behind its marks. */
+/** Counts the slots in a query body, skipping the leading marks. */
 function slotsQueried(body: Buffer): number {
   const question = new QueryReader(new ByteReader(body, 128, body.length))
   let count = 0
@@ -375,10 +375,10 @@ test('recovery never exceeds its limits of parallel transfers', () => {
   assert.deepEqual(second.space.digest.sums, third.space.digest.sums)
 })
 
-test('a slot with many pages and long values arrives completely', () => {
+test('a slot with many pages and large values is transferred in full', () => {
   const { world, nodes, key } = three()
   const [first, second, third] = nodes
-  // With something of it here it is compared, page by page.
+  // A slot that already has local data is compared page by page.
   write(first, `SET {${key}}known v`, second, third)
   for (let i = 0; i < 3000; i++) write(first, `SET {${key}}${i} v${i}`, third)
   for (let i = 0; i < 3000; i += 2) write(first, `DEL {${key}}${i}`, third)
@@ -391,7 +391,7 @@ test('a slot with many pages and long values arrives completely', () => {
   assert.equal(second.tombstones.count, third.tombstones.count)
 })
 
-test('whatever messages are lost, all owners recover in the end and have the same entries', () => {
+test('despite message loss, all owners eventually recover and converge', () => {
   for (let seed = 1; seed <= 3; seed++) {
     const world = new OwnersWorld(3, 3, seed)
     world.lossShare = 0.1
@@ -412,7 +412,7 @@ test('whatever messages are lost, all owners recover in the end and have the sam
     const again = world.restart(0)
     world.run(20_000)
     assert.equal(again.isReady, true, `seed ${seed}`)
-    // All that any of them had is with those that act, however few pushes arrived.
+    // The primaries have every entry that any owner had, however few pushes arrived.
     for (let i = 0; i < 100; i++) {
       const key = keyOf(world, 0, i * 7)
       const serving = world.nodes.filter((node) => node.serves(key))
@@ -432,7 +432,7 @@ test('whatever messages are lost, all owners recover in the end and have the sam
   }
 })
 
-test('a repair of an owner that cannot be reached says so, and the next one brings it what it lacks, also the latest write', () => {
+test('repair of an unreachable owner reports failure, and the next repair delivers everything, including the latest write', () => {
   const { world, nodes, key } = three()
   const [first, , third] = nodes
   write(first, `SET ${key} v`)
@@ -450,7 +450,7 @@ test('a repair of an owner that cannot be reached says so, and the next one brin
   assert.equal(third.get(key), 'latest')
 })
 
-test('the queue of pushes is limited, and a push that does not fit is made when it is offered again', () => {
+test('the push queue is bounded, and a rejected push succeeds when retried', () => {
   const { world, nodes } = three()
   const [first, , third] = nodes
   const keys = Array.from({ length: 60 }, (_, i) => keyOf(world, 0, i * 5))
@@ -500,7 +500,7 @@ test('a node is not ready before it owns anything', () => {
   assert.equal(third.isReady, true)
 })
 
-test('a node that recovers before it is a member announces that it is ready once it is one', () => {
+test('a node that recovers before it joins announces readiness once it is a member', () => {
   const { world, nodes } = three()
   Object.assign(nodes[0], { isReady: false, isMember: false })
   nodes[0].recovery.forgetAll()
@@ -531,7 +531,7 @@ test('malformed requests are refused without effect', () => {
   assert.deepEqual(dump(second.space), before)
 })
 
-test('only a recovered owner answers an authoritative read', () => {
+test('only a recovered owner serves an authoritative read', () => {
   const { world, nodes, key } = three()
   const [first] = nodes
   const body = new ByteWriter()
@@ -566,7 +566,7 @@ test('a primary that receives an entry of a higher term claims the slot again be
   assert.ok(first.space.terms[slot]! > term + 5)
 })
 
-test('a claim under a lower term than an owner has promised is repeated above that term, and then all owners accept the effects', () => {
+test('a claim below a promised term is retried with a higher term, and all owners then accept the effects', () => {
   const { world, nodes, key } = three()
   const slot = slotOfKey(key)
   world.run(10)
@@ -589,7 +589,7 @@ test('a node that imports a slot learns that a key has expired, even if another 
   world.run(20)
   assert.deepEqual([first.has(key), second.get(key)], [false, 'old'])
   world.kill(2)
-  // The first one answers first: there is nothing under the key in either place by then.
+  // The first node replies first. By then, neither it nor the importing node has an entry for the key.
   world.latenessMs.set(second.id, 10)
   const again = world.restart(2)
   world.run(500)

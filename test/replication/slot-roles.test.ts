@@ -1,4 +1,4 @@
-// Slot roles: derived from the nodes that can be primary; each change is reported once.
+// Tests slot roles, which are derived from the nodes eligible to be primary. Each change is reported once.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -85,7 +85,7 @@ test('effects are accepted only from the primary, as this node sees it', () => {
   assert.ok(roles.acceptsFrom(0, 'a'), 'the owner that is ranked first is never outranked')
 })
 
-test('a primary that reaches too few owners for a quorum notices that before it serves', () => {
+test('a primary detects that it cannot reach a quorum before it serves', () => {
   const { roles, heardMs, update } = house('a')
   heardMs.set('b', 1000)
   update(1000)
@@ -148,7 +148,7 @@ test('a quorum is two of two owners, three of four and three of five', () => {
   }
 })
 
-test('a node that does not know the owners yet may have been out of the mesh', () => {
+test('a node that does not know the owners yet assumes it may have been out of the mesh', () => {
   const { roles, recovering } = house('a')
   roles.recoverAll()
   assert.deepEqual(recovering, [])

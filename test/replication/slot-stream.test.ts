@@ -1,4 +1,4 @@
-// Slot streams with long values: an owner that restarts empty has them all when it says that it is ready.
+// Tests slot streams with large values: an owner that restarts empty has all of them before it reports ready.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -38,7 +38,7 @@ test('a frame of a slot stream ends with the value that fills it, and each value
     assert.ok(third.has(`{${key}}:long:${i}`) && third.has(`{${key}}:short:${i}`))
 })
 
-test('a slot stream counts an entry that no frame can carry, and sends the other entries', () => {
+test('a slot stream counts an entry too large for any frame and sends the rest', () => {
   const { world, nodes, key } = three()
   const [first, second] = nodes
   for (const { answers, contents } of nodes)
@@ -48,6 +48,6 @@ test('a slot stream counts an entry that no frame can carry, and sends the other
   const third = restartThird(world)
   assert.deepEqual([third.has(`{${key}}:long`), third.has(key)], [false, true])
   assert.equal(first.contents.counters.oversized + second.contents.counters.oversized, 1)
-  // The restarted node then compares versions with the other owner, and pulls the entry in vain.
+  // The restarted node then compares versions with the other owner, and that pull fails too.
   assert.equal(first.answers.counters.oversized + second.answers.counters.oversized, 1)
 })

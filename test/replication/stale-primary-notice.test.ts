@@ -1,4 +1,4 @@
-// Stale primary notices: how promises are resolved that owners gave while they considered each other dead.
+// Tests stale primary notices, which resolve the promises that owners made while they considered each other dead.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -38,7 +38,7 @@ function addTombstone(world: OwnersWorld): void {
   world.refresh(false)
 }
 
-/** Slots that an owner has promised to another node than the primary, under a higher term than the primary's. */
+/** Counts the slots that an owner has promised to a node other than the primary, under a higher term than the primary's. */
 function overtakenCount({ nodes, table }: OwnersWorld): number {
   let count = 0
   for (let slot = 0; slot < 16384; slot++) {
@@ -62,7 +62,7 @@ test('a stale primary is notified of a few slots at a time, so that it keeps ser
   for (const { stalePrimaries } of world.nodes) stalePrimaries.limits.slotsPerTick = 64
   const [first] = world.nodes
   const owned = first!.roles.roles.filter((role) => role !== 0).length
-  // Slots without a quorum during the split recover first.
+  // Slots that had no quorum during the partition recover first.
   world.run(20)
   let servedMin = owned
   for (let ms = 0; ms < 3000; ms++) {
@@ -110,7 +110,7 @@ test('no notice is sent while promises match the primaries', () => {
   for (const node of nodes) assert.equal(node.countRequests('stale-primaries'), 0)
 })
 
-test('notices with another placement, malformed terms or impossible terms are ignored', () => {
+test('notices with a different placement, malformed terms or impossible terms are ignored', () => {
   const { nodes, world, key } = three()
   const [first, second] = nodes
   const slot = slotOfKey(key)
@@ -133,7 +133,7 @@ test('notices with another placement, malformed terms or impossible terms are ig
   assert.deepEqual([first.claims.termOf(slot), first.serves(key)], [term, true])
 })
 
-test('an owner that ends its promise to a former owner long after the change of owners notifies the primary', () => {
+test('an owner notifies the primary when it ends a promise to a former owner long after the ownership change', () => {
   const { nodes, world, key } = three()
   const [first, , third] = nodes
   const slot = slotOfKey(key)

@@ -1,4 +1,4 @@
-// A tail keeps the bytes of its batches, and makes names of their keys only when a batch stays uncommitted.
+// A tail keeps its batches as raw bytes, and decodes their keys only if a batch stays uncommitted.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -6,7 +6,7 @@ import { Tail } from '../../src/replication/atomic/tail.ts'
 import { Tails } from '../../src/replication/atomic/tails.ts'
 import { OwnersWorld } from './owners-world.ts'
 
-test('a batch is old only if it is still uncommitted at the second look', () => {
+test('a batch counts as old only if it is still uncommitted at the second check', () => {
   const tail = new Tail(0, 1, 0)
   const add = (last: number): void => tail.add({ bytes: Buffer.alloc(0), starts: [], last })
   add(1)
@@ -22,7 +22,7 @@ test('a batch is old only if it is still uncommitted at the second look', () => 
   assert.equal(tail.hasOldBatch, false)
 })
 
-test('a node frees an uncommitted batch at its second look, and not at its first', () => {
+test('a node frees an uncommitted batch at the second check, not the first', () => {
   const { space } = OwnersWorld.noteRecovered(1).nodes[0]!
   const tails = new Tails(space, true, { onNewTerm() {}, onRolledBack() {} })
   const tail = tails.open(0, 1, 0)

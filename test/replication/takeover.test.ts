@@ -1,11 +1,14 @@
-// What a node owes to those who owned its slots before, and to those who would take over from it.
+// Tests slot takeover: what a new owner must collect from former owners, and what it must preserve for its successors.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { three, write } from './owners-scenes.ts'
 import { keyOf, OwnersWorld, slotOfKey, tableOf } from './owners-world.ts'
 
-/** The first two of three have confirmed a write and are gone; the third has not heard of it, nor has one that came since. */
+/**
+ * Two of three owners committed a write and then failed. Neither the third owner nor a node that joined later has the
+ * write.
+ */
 function confirmedByTwoThatAreGone() {
   const { world, nodes, key } = three()
   const [first, second, third] = nodes
@@ -16,7 +19,7 @@ function confirmedByTwoThatAreGone() {
   return { world, key, third, fourth }
 }
 
-test('a new primary copies unconfirmed writes to a quorum before it serves', () => {
+test('a new primary copies uncommitted writes to a quorum before it serves', () => {
   const { world, nodes, key } = three()
   const [first, second, third] = nodes
   write(first, `SET ${key} unconfirmed`, second)
@@ -26,7 +29,7 @@ test('a new primary copies unconfirmed writes to a quorum before it serves', () 
   assert.deepEqual([second.get(key), third.get(key)], ['unconfirmed', 'unconfirmed'])
 })
 
-test('new owners, of which only one owned the slot before, wait for replies of the other former owners', () => {
+test('when only one former owner remains, the new owners wait for replies from the others', () => {
   const world = OwnersWorld.noteRecovered(5, 3)
   const key = keyOf(world, 0)
   const slot = slotOfKey(key)
@@ -50,7 +53,7 @@ test('new owners, of which only one owned the slot before, wait for replies of t
 
 test('an owner that still waits for former owners does not count towards the recovery quorum of another one', () => {
   const { world, key, third, fourth } = confirmedByTwoThatAreGone()
-  // The third is left alone, and then another comes that owes nobody anything.
+  // Only the third node remains. Then a new node joins that has no former owners to wait for.
   world.replace(tableOf([third], 1))
   world.run(500)
   world.replace(tableOf([third, fourth], 2))
@@ -90,7 +93,7 @@ test('a node that is no longer primary keeps querying the former owners, because
   world.replace(tableOf([fourth, third], 2))
   world.run(500)
   assert.equal(third.past.areNeeded(slotOfKey(key)), true)
-  // The third acted as long as the fourth was not ready.
+  // The third node was primary until the fourth became ready.
   fourth.isReady = true
   world.refresh(false)
   for (const number of [0, 1]) world.revive(number)
@@ -118,7 +121,7 @@ test('recovery continues without former owners whose data was marked as lost', (
   assert.equal(living[0]!.serves(key), true)
 })
 
-test("an empty node that founds a new mesh does not count as an owner of the old mesh's data", () => {
+test("an empty node that bootstraps a new mesh does not count as an owner of the old mesh's data", () => {
   const { world, key } = three()
   const again = world.restart(0)
   world.run(1)
@@ -130,7 +133,7 @@ test("an empty node that founds a new mesh does not count as an owner of the old
 
 for (const isPurged of [false, true]) {
   const proof = isPurged ? 'a purge mark' : 'a tombstone'
-  test(`former owners that have only ${proof} of an expired key keep it until the new owner has lost the older value`, () => {
+  test(`former owners that have only ${proof} of an expired key keep it until the new owner has dropped the older value`, () => {
     const { world, nodes, key } = three()
     const [first, second, third] = nodes
     write(first, `SET ${key} old`, second, third)

@@ -1,4 +1,4 @@
-// Unconfirmed writes: which of them are confirmed later, and which get an unknown outcome.
+// Tests which uncommitted writes commit later and which end with an unknown outcome.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -22,7 +22,7 @@ function scene(): Scene {
   return { stage, primary, others, client: primary.client() }
 }
 
-/** Runs the request, and loses its effects together with the links to the other owners. */
+/** Runs the request, then drops the links to the other owners so that its effects are lost. */
 function lose({ client, others, primary }: Scene, request: string): void {
   for (const { id } of others) primary.losesEffectsTo.add(id)
   client.send(request)
@@ -44,7 +44,7 @@ function keyStateAt({ node }: StageNode): string {
     : 'nothing'
 }
 
-test('a write that was lost with its links is written again and confirmed', () => {
+test('a write lost in a link failure is rewritten and committed', () => {
   for (const [requests, reply] of [
     [[`INCR ${KEY}`], ':1\r\n'],
     [[`SET ${KEY} v`, `DEL ${KEY}`], ':1\r\n'],
@@ -61,7 +61,7 @@ test('a write that was lost with its links is written again and confirmed', () =
   }
 })
 
-test('a write of a former term is repeated under the present term, because another node may have been primary in between', () => {
+test('a write from an earlier term is rewritten under the current term, because another node may have been primary since', () => {
   const all = scene()
   const { client, others, primary, stage } = all
   lose(all, `SET ${KEY} v`)
@@ -112,7 +112,7 @@ test('a write that is lost repeatedly waits no longer than one that is lost once
   assert.match(client.read(), /^-TIMEOUT /)
 })
 
-test('a write that a later flush has removed needs no confirmation', () => {
+test('a write removed by a later flush does not need to commit', () => {
   const all = scene()
   const { client, primary, stage } = all
   lose(all, `SET ${KEY} v`)
@@ -121,7 +121,7 @@ test('a write that a later flush has removed needs no confirmation', () => {
   assert.equal(client.read(), '+OK\r\n')
 })
 
-test('above the limit of keys the outcome is unknown at once', () => {
+test('over the key limit, the outcome is immediately unknown', () => {
   const all = scene()
   const { client, primary } = all
   primary.unconfirmed.limits.keysMax = 0

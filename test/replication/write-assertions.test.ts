@@ -1,4 +1,5 @@
-// Assertions on the path of a write: a wrong call fails one, and wrong bytes of a peer are refused instead.
+// Tests assertions on the write path: an invalid internal call fails an assertion, whereas invalid peer input is
+// refused.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -15,7 +16,7 @@ import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { keyOf, MeshStage } from '../routing/mesh-stage.ts'
 import { type Owner, Stage, slotOfKey } from './replica-stage.ts'
 
-test('an effect below a promise is refused, and fails an assertion only if the check is skipped', () => {
+test('an effect below the promised term is refused, and fails an assertion only if the check is skipped', () => {
   const [primary, other] = new Stage(2).owners as [Owner, Owner]
   const bytes = primary.effectsOf('SET key value')
   other.promisedTerm = 2
@@ -34,7 +35,7 @@ test('a router that lets a write run in a recovering slot fails an assertion', (
   assert.throws(() => primary.client().send(`SET ${key} value`), /only in slots that it serves/)
 })
 
-test('a barrier ends once', () => {
+test('a barrier completes only once', () => {
   for (const call of ['seal', 'expectOneMore', 'onBatchConfirmed', 'onBatchFailed'] as const) {
     const barrier = new Barrier(false, { onConfirmed() {}, onUnconfirmed() {} })
     barrier.seal()
@@ -42,7 +43,7 @@ test('a barrier ends once', () => {
   }
 })
 
-test('a peer counts once for a batch, and a minority confirms nothing', () => {
+test('a peer counts once per batch, and a minority commits nothing', () => {
   const batchOf = (...peerIds: string[]) => new Batch(1, new ByteWriter(), { peerIds, acksForQuorum: 1 })
   const batch = batchOf('b')
   batch.onNay()
@@ -50,7 +51,7 @@ test('a peer counts once for a batch, and a minority confirms nothing', () => {
   assert.throws(() => batchOf('b', 'c', 'd').onAck(), /only when enough owners hold it/)
 })
 
-test('the wait of an effect ends once', () => {
+test('a pending effect is resolved only once', () => {
   const received = new ReceivedBatches(8)
   received.wait(1)
   received.endWait(1)

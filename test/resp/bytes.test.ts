@@ -1,4 +1,4 @@
-// Copies between buffers: each length takes one of three ways.
+// Tests buffer copies, which take one of three code paths depending on the length.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -19,7 +19,7 @@ test('a copy of any length changes exactly its range, with and without views', (
   }
 })
 
-test('bytes that move inside one buffer arrive whole, however the ranges overlap', () => {
+test('a copy within one buffer is correct however the ranges overlap', () => {
   for (let length = 0; length <= 70; length++) {
     for (const at of [0, 8, 9, 10, 11, 12, 80]) {
       const bytes = new Prng(length).bytes(160)

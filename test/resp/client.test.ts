@@ -15,7 +15,7 @@ test('each request of a pipeline counts against the limit of requests in flight'
   assert.deepEqual(outcomes, ['PONG', 'was sent', 'too many requests in flight', 'was sent'])
 })
 
-test('texts, numbers and bytes of any length are sent with their length in bytes', () => {
+test('strings, numbers and buffers of any size are sent with their byte length', () => {
   const texts = ['', 'SET', '12345678é', '日本語', 'x'.repeat(24), 'x'.repeat(25), `${'x'.repeat(99)}é`]
   const words = [...texts, ...texts.map((text) => Buffer.from(text)), 0, -1.5, 2 ** 53]
   const bulks = words.map((word) => `$${Buffer.byteLength(String(word))}\r\n${word}\r\n`)

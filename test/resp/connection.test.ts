@@ -1,4 +1,5 @@
-// A connection without a socket: order, blocking, fairness, back-pressure and limits, with events in and port calls out.
+// Tests a connection without a socket, by injecting events and recording port calls: ordering, blocking, fairness,
+// backpressure and limits.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -41,7 +42,7 @@ class FakeOutlet implements Outlet {
   }
 }
 
-/** `keeps`: output may be delayed for a moment, which ends at `moments.pass()`. */
+/** With `keeps`, output may be delayed until `moments.pass()` is called. */
 function house({ keeps = false } = {}) {
   let wakes = 0
   const moments = {
@@ -114,14 +115,14 @@ function house({ keeps = false } = {}) {
   return { turns, limits, stats, join, moments, runTurns }
 }
 
-test('a chunk of requests is answered in order with one write', () => {
+test('replies to a chunk of requests are sent in order in one write', () => {
   const { outlet, say } = house().join()
   say('PING\r\nECHO a\r\n*1\r\n$4\r\nPING\r\nPI')
   say('NG\r\n')
   assert.deepEqual(outlet.sent, ['+PONG\r\n$1\r\na\r\n+PONG\r\n', '+PONG\r\n'])
 })
 
-test('a protocol error is answered after earlier replies, and closes the connection', () => {
+test('a protocol error is sent after earlier replies and closes the connection', () => {
   const { stats, join } = house()
   const { outlet, say, heard, connection, closed } = join()
   say('PING\r\n*1\r\n$x\r\nPING\r\n')
@@ -172,7 +173,7 @@ test('a blocked connection that keeps sending is no longer read after a megabyte
   assert.equal(connection.requests, 1 + 20 * 2000)
 })
 
-test('other connections are served between a hundred thousand requests of one', () => {
+test('a pipeline of 100,000 requests does not starve other connections', () => {
   const { join, runTurns } = house()
   const greedy = join()
   const modest = join()
@@ -189,7 +190,7 @@ test('other connections are served between a hundred thousand requests of one', 
   assert.equal(greedy.outlet.isPaused, false)
 })
 
-test('a connection with slow requests loses its turn after some milliseconds, whatever their number', () => {
+test('a connection with slow requests yields after a few milliseconds, regardless of the request count', () => {
   const { join, runTurns } = house()
   const [greedy, modest] = [join(), join()]
   greedy.say('SLOW\r\n'.repeat(100))
@@ -305,7 +306,7 @@ test('pending replies that are filled in any order, with replies of any size bet
   assert.ok(heard() === expected)
 })
 
-test('a connection with too many open replies is not read until half of them were sent', () => {
+test('a connection with too many pending replies is not read until half of them are sent', () => {
   const { join, limits, turns, runTurns } = house()
   limits.pendingMax = 10
   const { connection, outlet, places, say } = join()
@@ -326,7 +327,7 @@ test('a connection with too many open replies is not read until half of them wer
   assert.equal(outlet.isPaused, false)
 })
 
-test('closing waits for open replies', () => {
+test('closing waits for pending replies', () => {
   const { join, turns } = house()
   const { connection, outlet, places, say, heard } = join()
   say('LATE\r\nQUIT\r\n')
@@ -372,7 +373,7 @@ test('a connection whose output is not read stops, and continues when the output
   assert.equal(outlet.isPaused, false)
 })
 
-test('a held client is not read until it was released as often as held, and its close waits as well', () => {
+test('a held client is neither read nor closed until every hold is released', () => {
   const { connection, heard, outlet, say } = house().join()
   connection.hold()
   connection.hold()
@@ -385,7 +386,7 @@ test('a held client is not read until it was released as often as held, and its 
   assert.deepEqual([heard(), outlet.end], ['+PONG\r\n', 'closed'])
 })
 
-test('a long reply is sent in order without a copy', () => {
+test('a large reply is sent in order without copying', () => {
   const { connection, outlet, say, places } = house().join()
   say('PING\r\nLATE\r\nPING\r\nLATE\r\nPING\r\n')
   const reply = Buffer.alloc(300_000, 120)
@@ -397,7 +398,7 @@ test('a long reply is sent in order without a copy', () => {
   assert.equal(connection.queuedBytes, 0)
 })
 
-test('long replies in borrowed bytes leave at once, and no reply around them is sent twice', () => {
+test('large replies in borrowed buffers are flushed immediately, and no adjacent reply is sent twice', () => {
   const { join, turns } = house()
   const { connection, heard, places, say } = join()
   say('PING\r\nLATE\r\nECHO a\r\nLATE\r\nECHO b\r\n')
@@ -413,7 +414,7 @@ test('long replies in borrowed bytes leave at once, and no reply around them is 
   assert.ok(heard() === expected)
 })
 
-test('a client that reads nothing of much output for a minute is disconnected, a slow reader is not', () => {
+test('a client that leaves a large backlog unread for a minute is disconnected, but a slow reader is not', () => {
   const { join, stats } = house()
   const clients = [join(), join()] as const
   for (const { outlet, say } of clients) {
@@ -441,7 +442,7 @@ test('a slow client gets its output slab by slab', () => {
   assert.equal(outlet.sent.join('').length, 7000)
 })
 
-test('the hard output limit closes the connection at once, the soft one after its seconds', () => {
+test('the hard output limit closes the connection immediately, the soft limit after its grace period', () => {
   const { join, stats } = house()
   const hard = join()
   hard.outlet.isTaking = false
@@ -469,7 +470,7 @@ test('the hard output limit closes the connection at once, the soft one after it
   assert.equal(stats.outputLimitDisconnections, 2)
 })
 
-test('an unfinished request must keep growing', () => {
+test('a partial request must keep making progress', () => {
   const { join, stats } = house()
   const loris = join()
   const upload = join()
@@ -557,7 +558,7 @@ test('an exception discards the partial reply and closes only this connection', 
   assert.equal(other.heard(), '+PONG\r\n')
 })
 
-test('a message to thousands of clients is sent in groups, and never in the middle of a reply', () => {
+test('a message to thousands of clients is sent in batches, and never in the middle of a reply', () => {
   const { join, turns } = house()
   const listeners = Array.from({ length: 1000 }, () => join())
   let waiting = 0

@@ -33,7 +33,7 @@ const observed: [line: string, words: string[] | undefined][] = [
   ['ECHO "\\x00\\xff"', ['ECHO', '\0\xff']],
 ]
 
-test('inline words are split and unescaped as Redis does it', () => {
+test('inline arguments are split and unescaped as in Redis', () => {
   for (const [line, expected] of observed) assert.deepEqual(words(line), expected, JSON.stringify(line))
 })
 

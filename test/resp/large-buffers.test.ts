@@ -1,5 +1,4 @@
-// Buffers for long values: kept for the next long value up to a limit, and freed when they are not
-// used.
+// Tests the large buffer pool: buffers are retained for reuse up to a limit, and freed when idle.
 
 import assert from 'node:assert/strict'
 import { afterEach, test } from 'node:test'
@@ -12,7 +11,7 @@ afterEach(() => {
   assert.equal(dropIdleLarge(), 0)
 })
 
-test('a released large buffer is reused for the next long value, one at a time', () => {
+test('a released buffer is reused for the next large value, one at a time', () => {
   const first = takeLarge(MIB - 5)
   giveLarge(first)
   giveLarge(first)
@@ -20,7 +19,7 @@ test('a released large buffer is reused for the next long value, one at a time',
   assert.notEqual(takeLarge(MIB / 2), first)
 })
 
-test('the smallest buffer that fits is used, and none that is far too long', () => {
+test('the smallest buffer that fits is used, unless it is far too large', () => {
   const sizes = [64 * MIB, 9 * MIB, 16 * MIB]
   for (const size of sizes) giveLarge(Buffer.allocUnsafeSlow(size))
   assert.equal(takeLarge(8 * MIB).length, 9 * MIB)
@@ -28,14 +27,14 @@ test('the smallest buffer that fits is used, and none that is far too long', () 
   assert.equal(takeLarge(8 * MIB).length, 8 * MIB)
 })
 
-test('an unusually long value gets a buffer that is only slightly larger', () => {
+test('an unusually large value gets a buffer that is only slightly larger', () => {
   for (const bytes of [5 * MIB, 72 * MIB + 3, 513 * MIB]) {
     const { length } = takeLarge(bytes)
     assert.ok(length >= bytes && length <= bytes * 1.25, `${bytes}: ${length}`)
   }
 })
 
-test('kept buffers are limited in bytes, and small ones are not kept', () => {
+test('the pool has a byte limit and does not retain small buffers', () => {
   giveLarge(Buffer.allocUnsafeSlow(1000))
   assert.equal(dropIdleLarge(), 0)
   const given: Buffer[] = Array.from({ length: 5 }, () => Buffer.allocUnsafeSlow(keptBytesMax / 4))
@@ -45,7 +44,7 @@ test('kept buffers are limited in bytes, and small ones are not kept', () => {
   assert.equal(again.filter((buffer) => given.includes(buffer)).length, 4)
 })
 
-test('kept buffers are limited in number', () => {
+test('the pool has a limit on the number of buffers', () => {
   const bytes = 64 * 1024
   for (let i = 0; i <= keptCountMax; i++) giveLarge(Buffer.allocUnsafeSlow(bytes))
   assert.equal(dropIdleLarge(), keptCountMax * bytes)

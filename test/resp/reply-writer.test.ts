@@ -1,4 +1,4 @@
-// Each type of reply in both protocols, exact numbers, growth, and headers that are written afterwards.
+// Tests the reply writer: every reply type in RESP2 and RESP3, exact numbers, buffer growth and deferred headers.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -43,7 +43,7 @@ const rows: [name: string, write: (writer: ReplyWriter) => void, resp2: string, 
   ['raw', (w) => w.raw(Buffer.from('x+OK\r\n'), 1, 6), '+OK\r\n', '+OK\r\n'],
 ]
 
-test('each type of reply is encoded as in each protocol', () => {
+test('every reply type is encoded correctly in both protocols', () => {
   for (const [name, write, resp2, resp3] of rows) {
     assert.equal(written(2, write), resp2, name)
     assert.equal(written(3, write), resp3, name)

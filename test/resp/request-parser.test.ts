@@ -1,4 +1,5 @@
-// What the request parser accepts, refuses and never allocates. The refusals were observed on redis-server 7.0.15.
+// Tests what the request parser accepts and refuses, and how much it allocates. The errors were observed on
+// redis-server 7.0.15.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -67,7 +68,7 @@ test('a request split at every byte is parsed like the whole request', () => {
   }
 })
 
-test('an argument has its announced length, whatever the number of digits', () => {
+test('an argument has its declared length, regardless of the number of digits', () => {
   for (const length of [0, 9, 10, 99, 100, 999, 1000, 9999, 10_000]) {
     const word = 'x'.repeat(length)
     assert.deepEqual(whole(`*2\r\n$${length}\r\n${word}\r\n$1\r\na\r\n`).requests, [[word, 'a']])
@@ -130,7 +131,7 @@ test("invalid requests get Redis' errors, whole or byte by byte", () => {
   }
 })
 
-test('the parser still waits for the end of a line as long as the limit', () => {
+test('the parser still waits for the terminator of a line exactly at the length limit', () => {
   assert.equal(whole('x'.repeat(65536)).error, undefined)
   assert.deepEqual(whole(`${'x'.repeat(65535)}\n`).requests[0]![0]!.length, 65535)
 })
@@ -150,7 +151,7 @@ test('an unauthenticated client can send ten arguments of 16 KiB', () => {
   assert.equal(whole('*2147483648\r\n', false).error, 'ERR Protocol error: invalid multibulk length')
 })
 
-test('an unfinished request above the query limit fails without an error text', () => {
+test('a partial request over the query limit fails without an error message', () => {
   const limits = { ...defaultParserLimits(), queryBytesMax: 100000 }
   const chunks = [bytes('*2\r\n$1\r\na\r\n$500000\r\n'), Buffer.alloc(60000), Buffer.alloc(60000)]
   assert.equal(parse(chunks.slice(0, 2), true, limits).error, undefined)
@@ -166,7 +167,7 @@ test('limits can change while a parser runs', () => {
   assert.equal(parser.error, 'ERR Protocol error: invalid bulk length')
 })
 
-test('announced lengths allocate nothing', () => {
+test('a declared length alone allocates nothing', () => {
   for (const text of ['*1048576\r\n', '*1\r\n$536870912\r\n', '*1048576\r\n$536870912\r\nabc']) {
     const parser = new RequestParser(defaultParserLimits())
     const args = new Args()
@@ -227,7 +228,7 @@ test('a million arguments in small chunks are parsed once, and the offsets shrin
   assert.equal(args.starts.length, new Args().starts.length)
 })
 
-test('one Args object serves many parsers, also in the middle of their requests', () => {
+test('many parsers can share one Args object, even mid-request', () => {
   const args = new Args()
   const parsers = [0, 1, 2].map(() => new RequestParser(defaultParserLimits()))
   const texts = ['a', 'b', 'c'].map((name) => `*3\r\n$3\r\nSET\r\n$1\r\n${name}\r\n$2\r\n${name}${name}\r\n`)
@@ -276,7 +277,7 @@ test('well-formed requests are parsed as by redis-parser', () => {
   }
 })
 
-test('Args compares, copies and builds', () => {
+test('Args can compare, copy and build arguments', () => {
   const args = Args.from('set', Buffer.from([0, 255]), 12)
   assert.equal(args.count, 3)
   assert.ok(args.is(0, 'SET'))

@@ -1,5 +1,4 @@
-// The scan for keys ahead of the parser: it finds the keys that the parser will read, and any malformed input ends it
-// without harm.
+// Tests the look-ahead key scan: it finds the keys that the parser will read, and stops safely on malformed input.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -25,7 +24,7 @@ test('the first key of each complete request is found, whatever follows it', () 
   assert.deepEqual(keysSeen(text), ['a', 'key:b', 'c'])
 })
 
-test('the scan ends at an inline request, at an unfinished one and at one that breaks the protocol', () => {
+test('the scan stops at an inline, incomplete or malformed request', () => {
   const known = request('GET', 'a')
   const odd = [
     'GET b\r\n',

@@ -210,7 +210,8 @@ test('a client that sends and half-closes gets every reply', async () => {
 
 test('a client that half-closes gets the whole reply, even if it reads late', async () => {
   const { server, port } = await listen()
-  // The kernel accepts the first output at once, although the client no longer reads; the second waits on this side.
+  // The kernel buffers the first reply immediately, although the client has stopped reading. The second stays queued in
+  // the server.
   for (const length of [100_000, 20_000_000]) {
     const heard = await new Promise<number>((resolve, reject) => {
       const socket = net.connect({ port, host: '127.0.0.1', allowHalfOpen: true }, () => {
@@ -264,7 +265,7 @@ test('clients that never read cost no more than the output limit', async () => {
   await server.close()
 })
 
-test('closing replies to requests in flight, and ends when the clients have gone', async () => {
+test('shutdown replies to in-flight requests and completes when the clients have disconnected', async () => {
   const { server, ...address } = await listen()
   const client = await connect(address)
   const late = client.call('LATER')
@@ -276,7 +277,7 @@ test('closing replies to requests in flight, and ends when the clients have gone
   assert.equal(server.connections.size, 0)
 })
 
-test('closing ends after the grace period even if a client stays connected', async () => {
+test('shutdown completes after the grace period even if a client stays connected', async () => {
   const { server, ...address } = await listen()
   const idle = net.connect({ ...address, allowHalfOpen: true }).on('error', () => {})
   idle.resume()
@@ -286,7 +287,7 @@ test('closing ends after the grace period even if a client stays connected', asy
   idle.destroy()
 })
 
-test('one port can listen on several hosts', async () => {
+test('the server can listen on the same port on several addresses', async () => {
   // macOS has only one IPv4 address on loopback, and a Linux container may have no IPv6.
   const hosts = ['127.0.0.1', process.platform === 'darwin' ? '::1' : '127.0.0.2']
   const { server, port } = await listen({ hosts })

@@ -1,5 +1,5 @@
 /*
- * Slabs, the buffers that all connections share: as many as needed, and freed when they are not.
+ * Tests the pool of slabs, the buffers shared by all connections. It grows on demand and shrinks when idle.
  */
 
 import assert from 'node:assert/strict'
@@ -18,7 +18,7 @@ function look(pool: SlabPool, atOnce: number): void {
   for (let taken = 0; taken < takesPerLook; taken += atOnce) crowd(pool, atOnce)
 }
 
-test('slabs that were needed at a peak are freed step by step', () => {
+test('slabs allocated during a peak are freed gradually', () => {
   const pool = new SlabPool(64, 16)
   crowd(pool, CROWD)
   look(pool, 2)
@@ -39,7 +39,7 @@ test('slabs for frequent peaks are kept', () => {
   }
 })
 
-test('two thousand connections whose replies wait at once need no new buffers the next time', () => {
+test('a second burst of 2,000 connections with pending replies allocates no new buffers', () => {
   const slabs = slabsForClients()
   const writers = Array.from({ length: 2000 }, () => new ReplyWriter(slabs))
   const round = (): Buffer[] => {
@@ -51,7 +51,7 @@ test('two thousand connections whose replies wait at once need no new buffers th
   assert.equal(new Set([...round(), ...round()]).size, writers.length)
 })
 
-test('output keeps its bytes while it grows through all sizes of slabs', () => {
+test('output is preserved as it grows through all slab sizes', () => {
   const writer = new ReplyWriter(slabsForClients())
   const sizes = new Set<number>()
   let expected = ''

@@ -31,7 +31,7 @@ test(`${name} I/O: writes stay ordered while connecting, under backpressure and 
   const [peer] = await accepted
   while (writer.queuedBytes === 0) write()
   const received = buffer(peer)
-  // Now the kernel gets room while earlier bytes still wait.
+  // The kernel buffer now drains while earlier bytes are still queued.
   for (let round = 0; round < 100; round++) {
     for (let count = 0; count < 10; count++) write()
     await new Promise(setImmediate)

@@ -1,4 +1,4 @@
-// Spares: objects that are used again, and released when only a rare peak needs them.
+// Tests the object pool: objects are reused, and released if only a rare peak needs them.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -12,7 +12,7 @@ function useAtOnce<Item>(spares: Spares<Item>, count: number): Item[] {
   return items
 }
 
-test('peaks of small frames and single large frames in turn leave only one spare with a large buffer', () => {
+test('alternating bursts of small frames and single large frames leave only one pooled object with a large buffer', () => {
   const spares = new Spares(COUNT_MAX, () => ({ isLarge: false }))
   for (let peak = 0; peak < 20; peak++) {
     useAtOnce(spares, COUNT_MAX - peak)
@@ -21,7 +21,7 @@ test('peaks of small frames and single large frames in turn leave only one spare
   assert.equal(useAtOnce(spares, COUNT_MAX).filter(({ isLarge }) => isLarge).length, 1)
 })
 
-test('spares are limited in number, and a steady load makes no new ones', () => {
+test('the pool is bounded, and a steady load allocates no new objects', () => {
   let madeCount = 0
   const spares = new Spares(COUNT_MAX, () => ({ number: ++madeCount }))
   useAtOnce(spares, 2 * COUNT_MAX)

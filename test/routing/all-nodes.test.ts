@@ -34,7 +34,7 @@ function scan(client: StageClient, ...options: string[]): { names: string[]; cal
   return { names, calls }
 }
 
-test('DBSIZE counts every key once, whatever the number of copies and the node that is asked', () => {
+test('DBSIZE counts every key once, on any node and with any number of copies', () => {
   for (const copies of [1, 2, 3]) {
     const { stage } = filled(copies)
     for (const node of stage.nodes) assert.equal(node.client().request('DBSIZE'), `:${COUNT}\r\n`)
@@ -119,7 +119,7 @@ test('a SCAN continues when a node ahead of it is gone', () => {
   assert.deepEqual(found.sort(), names)
 })
 
-test('a random key may be any node\u2019s, and nil when there is none', () => {
+test('RANDOMKEY can return a key from any node, and returns nil when there are no keys', () => {
   const { stage } = filled()
   const client = stage.nodes[0]!.client()
   const drawn = new Set<string>()

@@ -36,7 +36,7 @@ test('a client blocked at one node gets an element pushed at a second node, with
   for (const node of stage.nodes) assert.equal(node.keyCount, 1, 'every owner has taken part')
 })
 
-test('every blocking command replies at once if an element exists', () => {
+test('every blocking command replies immediately if an element exists', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   client.request(`RPUSH ${B} 1 2 3 4 5 6`, `ZADD ${C} 1 a 2 b 3 c`)
@@ -75,7 +75,7 @@ test('a timeout replies nil in the protocol of the client, and nothing is popped
   assert.equal(stage.nodes[0]!.waits.remote.count + stage.nodes[1]!.waits.served.count, 0)
 })
 
-test('a wait without a timeout outlasts every deadline between nodes', () => {
+test('a wait without a timeout outlasts every inter-node deadline', () => {
   const stage = new MeshStage(3)
   const waiting = begin(stage, 0, `BLPOP ${B} 0`)
   for (let i = 0; i < 4; i++) stage.settle()
@@ -188,7 +188,7 @@ const MOVES: readonly (readonly [what: string, entries: number[], move: (stage: 
     'its slot moves',
     [0, 1, 2],
     (stage) => {
-      // The stage has no claims: each node has a fixed term, and the new primary needs a higher one than the old.
+      // The harness has no claims: each node has a fixed term, and the new primary needs a higher one than the old.
       stage.table = ownersInTurn(['node-0', 'node-2', 'node-1'], 3)
       stage.update()
     },
@@ -218,19 +218,19 @@ test('a READONLY client at a replica waits for a stream at the primary, and BLOC
   assert.match(after(stage, reader)[0]!, FIRST_ENTRY)
 })
 
-test('XREAD takes nothing, so a silent primary gives it nil and not an unknown outcome', () => {
+test('XREAD consumes nothing, so an unresponsive primary yields nil rather than an unknown outcome', () => {
   const stage = new MeshStage(3)
   stage.nodes[0]!.deafTo.add('node-1')
   assert.deepEqual(after(stage, begin(stage, 0, `XREAD BLOCK 100 STREAMS ${B} $`)), ['*-1\r\n'])
 })
 
-test('streams of several slots cannot be read in one request', () => {
+test('streams in different slots cannot be read in one request', () => {
   const client = new MeshStage(3).nodes[0]!.client()
   for (const start of ['XREAD', 'XREAD BLOCK 0', 'XREADGROUP GROUP g c'])
     assert.match(client.request(`${start} STREAMS ${A} ${B} 0 0`), /^-CROSSSLOT /)
 })
 
-test('of a thousand waiting consumers each gets one entry, and only its request runs again', (context) => {
+test('each of 1,000 blocked consumers gets one entry, and only its request is rerun', (context) => {
   const stage = new MeshStage(3)
   const producer = stage.nodes[1]!.client()
   producer.request(`XGROUP CREATE ${B} g $ MKSTREAM`)
@@ -254,7 +254,7 @@ test('a wait from a closed link pops nothing', () => {
   assert.equal(stage.nodes[2]!.client().request(`LLEN ${B}`), ':1\r\n')
 })
 
-test('a peer that did not notice the end of a link learns which waits are over', () => {
+test('a peer that missed a link closure is notified of which waits have ended', () => {
   const stage = new MeshStage(3)
   const waiting = begin(stage, 0, `BLPOP ${B} 0`)
   stage.nodes[0]!.waits.onLinkDown('node-1')
@@ -266,7 +266,7 @@ test('a peer that did not notice the end of a link learns which waits are over',
   assert.equal(stage.nodes[2]!.client().request(`LLEN ${B}`), ':1\r\n')
 })
 
-test('waits at a node that is gone without closing its link move to the next primary', () => {
+test('waits on a node that dies without closing its link move to the next primary', () => {
   const stage = new MeshStage(3)
   const startMs = stage.nowMs
   stage.nodes[0]!.deafTo.add('node-1')
@@ -287,7 +287,7 @@ test('a client waits beyond its timeout while the primary may still pop for it',
   assert.deepEqual(after(stage, brief), ['*-1\r\n'])
 })
 
-test('a peer that alone noticed the end of a link reports it, and its waits are requested again', () => {
+test('when only the peer notices a link closure, it reports it and its waits are reissued', () => {
   const stage = new MeshStage(3)
   const waiting = begin(stage, 0, `BLPOP ${B} 0`)
   stage.nodes[1]!.waits.onLinkDown('node-0')
@@ -298,7 +298,7 @@ test('a peer that alone noticed the end of a link reports it, and its waits are 
   assert.deepEqual(after(stage, waiting), [POPPED(B, 'x')])
 })
 
-test('a node that never recovers does not block its clients for ever', () => {
+test('a node that never recovers does not block its clients forever', () => {
   const stage = new MeshStage(3)
   const startMs = stage.nowMs
   const waiting = begin(stage, 0, `BLPOP ${B} 0`)
@@ -308,7 +308,7 @@ test('a node that never recovers does not block its clients for ever', () => {
   assert.ok(stage.nowMs - startMs >= 10_000, 'it is tried for a while')
 })
 
-test('when the link closes while a pop is being confirmed, the outcome is unknown', () => {
+test('when the link closes while a pop is committing, the outcome is unknown', () => {
   const stage = new MeshStage(3)
   const waiting = stage.nodes[0]!.client()
   waiting.session.writeLevel = 'all'
@@ -322,7 +322,7 @@ test('when the link closes while a pop is being confirmed, the outcome is unknow
   assert.match(after(stage, waiting)[0]!, /^-TIMEOUT /)
 })
 
-test('a slot without a primary does not block its clients for ever', () => {
+test('a slot without a primary does not block its clients forever', () => {
   const stage = new MeshStage(3)
   const waiting = begin(stage, 0, `BLPOP ${B} 0`)
   for (const number of [1, 2]) stage.kill(number)
@@ -344,7 +344,7 @@ test('a blocking command sees what its client pushed before it', () => {
   assert.equal(client.request(`RPUSH ${B} x`, `BLPOP ${B} 0`), `:1\r\n${POPPED(B, 'x')}`)
 })
 
-test('an invalid request gets its error at once, and no command blocks inside MULTI', () => {
+test('an invalid request fails immediately, and no command blocks inside MULTI', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   client.request(`SET ${C} text`)

@@ -1,4 +1,5 @@
-// Clients that request much from another node get it as fast as they read it; other clients do not wait for them.
+// Tests reply flow control: large forwarded replies are delivered as fast as the client reads them, without delaying
+// other clients.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -9,7 +10,7 @@ const LONG = 'x'.repeat(1000)
 
 const [BIG, SMALL] = [keyOf(1, 'big', 2), keyOf(1, 'small', 2)]
 
-/** Two nodes; clients of the first request keys of the second, which sends little at a time. */
+/** Two nodes. Clients of the first request keys on the second, which sends replies in small chunks. */
 function stage(): { mesh: MeshStage; near: StageNode; far: StageNode } {
   const mesh = new MeshStage(2)
   const [near, far] = mesh.nodes as [StageNode, StageNode]
@@ -39,7 +40,7 @@ function requireNothingLeft(near: StageNode, far: StageNode): void {
   assert.deepEqual([near.forwards.count, near.forwards.bytes, near.forwards.fetcher.count], [0, 0, 0])
 }
 
-test('many long replies arrive completely and in order, together with short ones', () => {
+test('many large replies arrive intact and in order, interleaved with small ones', () => {
   const { far, near } = stage()
   const client = near.client()
   client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
@@ -51,7 +52,7 @@ test('many long replies arrive completely and in order, together with short ones
   requireNothingLeft(near, far)
 })
 
-test('a client does not wait for long replies of other clients in the same frame', () => {
+test("a client does not wait for other clients' large replies in the same frame", () => {
   const { far, near } = stage()
   const [greedy, modest] = [near.client(), near.client()]
   greedy.request(`SET ${BIG} ${LONG}`)
@@ -64,7 +65,7 @@ test('a client does not wait for long replies of other clients in the same frame
   requireNothingLeft(near, far)
 })
 
-test('a long reply is fetched in several pieces', () => {
+test('a large reply is fetched in several chunks', () => {
   const { far, near } = stage()
   const client = near.client()
   const value = 'abcdefg'.repeat(2000)
@@ -110,7 +111,7 @@ test('deferred requests are kept for five minutes: then writes run, and reads ru
   requireNothingLeft(near, far)
 })
 
-test('when a node with deferred replies is gone, reads are sent again, and the outcome of writes is unknown', () => {
+test('when a node with deferred replies fails, reads are retried and the outcome of writes is unknown', () => {
   const { far, near } = stage()
   const client = near.client()
   client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
@@ -124,7 +125,7 @@ test('when a node with deferred replies is gone, reads are sent again, and the o
   requireNothingLeft(near, far)
 })
 
-test('a client that sends much to another node waits for it, and without room other clients wait too', () => {
+test('backpressure applies to a client that forwards heavily, and to other clients once capacity runs out', () => {
   const { far, mesh, near } = stage()
   near.forwards.flow.limits = { totalBytes: 4000, clientBytes: 2500, startBytes: 2500, longBytes: 500 }
   const [greedy, other] = [near.client(), near.client()]
@@ -139,7 +140,7 @@ test('a client that sends much to another node waits for it, and without room ot
   requireNothingLeft(near, far)
 })
 
-test('when too many replies wait, reads run again once their replies are fetched', () => {
+test('when the reply backlog is full, reads are rerun when their replies are fetched', () => {
   const { far, mesh, near } = stage()
   far.backlog.limits = { ...far.backlog.limits, replyBytes: 500, answerBytes: 500, heldBytes: 5000 }
   near.client().request(`SET ${BIG} ${LONG}`)
@@ -159,7 +160,7 @@ test('when too many replies wait, reads run again once their replies are fetched
 
 const HUGE = 'y'.repeat(10_000)
 
-/** Thirty clients ask for one value at once. They read nothing of it until the test lets them. */
+/** Thirty clients request the same value concurrently, and do not read the reply until the test allows it. */
 function crowd(near: StageNode): StageClient[] {
   near.client().request(`SET ${BIG} ${HUGE}`, `SET ${SMALL} 0`)
   const clients = Array.from({ length: 30 }, () => near.client())
@@ -174,7 +175,7 @@ function crowd(near: StageNode): StageClient[] {
   return clients
 }
 
-test('a primary builds only a few of the long replies that many clients fetch at once', () => {
+test('a primary builds only a few of the large replies that many clients fetch concurrently', () => {
   const { far, mesh, near } = stage()
   far.backlog.limits.heldBytes = 25_000
   const clients = crowd(near)
@@ -191,7 +192,7 @@ test('a primary builds only a few of the long replies that many clients fetch at
   assert.deepEqual([far.backlog.runningBytes, near.forwards.fetcher.room.reservedBytes], [0, 0])
 })
 
-test('replies that wait for the votes of other owners count too', () => {
+test('replies awaiting votes from other owners also count toward the limit', () => {
   const { far, mesh, near } = stage()
   far.backlog.limits.heldBytes = 25_000
   near.client().request(`SET ${BIG} ${HUGE}`)
@@ -205,7 +206,7 @@ test('replies that wait for the votes of other owners count too', () => {
   assert.equal(far.backlog.counters.takenBack >= 27, true, `${far.backlog.counters.takenBack}`)
 })
 
-test('long replies wait for room at the node of their clients, and short ones do not', () => {
+test('large replies wait for buffer space at the coordinator, and small ones do not', () => {
   const { far, mesh, near } = stage()
   near.forwards.fetcher.limits.heldBytes = 25_000
   const clients = crowd(near)
@@ -224,7 +225,7 @@ test('long replies wait for room at the node of their clients, and short ones do
   requireNothingLeft(near, far)
 })
 
-test('a client that reads nothing for ten seconds while others wait for its room is closed, and a slow one is not', () => {
+test('a client that reads nothing for ten seconds while others need its buffer space is closed, but a slow one is not', () => {
   const { mesh, near } = stage()
   near.forwards.fetcher.limits.heldBytes = 15_000
   const [stuck, slow, next] = crowd(near) as [StageClient, StageClient, StageClient]
@@ -240,7 +241,7 @@ test('a client that reads nothing for ten seconds while others wait for its room
   )
 })
 
-test('the long reply to a write reaches its client, though its frame is gone when the write is confirmed', () => {
+test('a large reply to a write reaches its client even if its frame is released before the write commits', () => {
   const { far, near } = stage()
   const client = near.client()
   client.request(`SET ${BIG} ${HUGE}`)

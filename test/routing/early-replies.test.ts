@@ -1,5 +1,5 @@
-// A requesting node that owns the slot itself gets early replies, before the writes are confirmed: it knows best
-// whether it has applied them.
+// Tests early replies. A coordinator that also owns the slot gets replies before the writes commit, because it can
+// check locally whether it has applied them.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -25,7 +25,7 @@ function requesters(early: EarlyReplies) {
   return { heard, request }
 }
 
-test('the requesting node learns whether early replies were confirmed, whether it asks before or after the confirmation', () => {
+test('the coordinator can query whether early replies committed, both before and after the commit', () => {
   const early = new EarlyReplies(1000)
   const { request, heard } = requesters(early)
   const [confirmed, failed, broken, awaited, awaitedAndFailed] = Array.from({ length: 5 }, () => early.open())
@@ -40,7 +40,7 @@ test('the requesting node learns whether early replies were confirmed, whether i
   assert.deepEqual(texts, [UNCHANGED, `${TRUTH}`, NOBODY_KNOWS, UNCHANGED, `${TRUTH}`])
 })
 
-test('early replies of an earlier process, or of frames with forgotten unconfirmed writes, are not confirmed', () => {
+test('early replies from a previous process, or for frames whose uncommitted writes are no longer tracked, are not confirmed', () => {
   const former = new EarlyReplies(1000).open()
   const early = new EarlyReplies(2000)
   early.limits.unconfirmedMax = 1
@@ -90,7 +90,7 @@ function serve(batches: readonly number[], { wantsAll = false, isWrite = true } 
   return { answers, barrier: barrier!, reported }
 }
 
-test('a frame is answered early up to its last batch, and needs no second message if that was confirmed', () => {
+test('a frame gets an early reply up to its last batch, and needs no second message if that batch commits', () => {
   const { answers, barrier, reported } = serve([7, 9, 8])
   assert.deepEqual(reported, ['9 4 +OK\r\n'])
   assert.equal(barrier.isAwaited, false, 'no owner has to hurry')
@@ -98,13 +98,13 @@ test('a frame is answered early up to its last batch, and needs no second messag
   assert.deepEqual(answers, [''])
 })
 
-test('an early reply that is not confirmed is corrected', () => {
+test('an early reply is corrected if its write does not commit', () => {
   const { answers, barrier } = serve([7])
   barrier.onBatchFailed()
   assert.match(answers[0]!, /-TIMEOUT the write was run but not acknowledged/)
 })
 
-test('a frame is not answered early if one of its writes needs more copies than that of the requesting node', () => {
+test("a frame gets no early reply if one of its writes needs more than the coordinator's copy", () => {
   for (const batches of [
     [0, 7],
     [7, 0],

@@ -11,7 +11,7 @@ const VALUE = 'v'.repeat(500)
 const OK = '+OK\r\n'
 const OUT_OF_MEMORY = /^-OOM command not allowed/
 
-/** The first hash tag whose slot belongs to this node; slots are distributed in turn. */
+/** The first hash tag whose slot belongs to this node. Slots are assigned round-robin. */
 function tagOf(node: number): string {
   for (let i = 0; ; i++) {
     const tag = Buffer.from(`t${i}`)
@@ -62,7 +62,7 @@ test('a full node requests the eviction of no more memory than it needs', () => 
   }
 })
 
-test('with noeviction a write is refused as soon as one owner is full, and runs when there is room', () => {
+test('with noeviction, a write is refused as soon as one owner is full and succeeds once memory is freed', () => {
   const stage = new MeshStage(3)
   const tag = tagOf(0)
   for (const node of stage.nodes) limit(node, 'noeviction', node.id === 'node-2' ? 20_000 : 10_000_000)

@@ -1,4 +1,5 @@
-// How many bytes of requests a client may have in flight to other nodes: as much as they can answer in a short time.
+// Tests the per-client limit on forwarded bytes in flight, which adapts to what the other nodes can process in a short
+// time.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -48,7 +49,7 @@ test('a client with expensive requests may have only a few in flight, so that ot
   assert.equal(send(100, 6), 160 * KB)
 })
 
-test('an idle client starts again with few requests in flight, because their present cost is unknown', () => {
+test('an idle client restarts with a small window, because the current cost of its requests is unknown', () => {
   const { rest, send } = stage()
   send(1000, 0.1)
   rest(2000)

@@ -71,7 +71,7 @@ test('a flush is refused without effect while too few owners are reachable', () 
   assert.equal(stage.nodes[0]!.keyCount, 5)
 })
 
-test('the outcome of a flush that too few nodes confirm in time is unknown', () => {
+test('the outcome of a flush is unknown if too few nodes acknowledge it in time', () => {
   const stage = filled()
   stage.nodes[0]!.deafTo.add('node-1')
   stage.nodes[0]!.deafTo.add('node-2')

@@ -51,13 +51,13 @@ function rawOf(words: readonly string[]): Buffer {
   return writer.end()
 }
 
-/** The fewest words that the command accepts. */
+/** Builds a request with the minimum number of arguments for the command. */
 function requestOf(row: CommandRow): string[] {
   const words = row.fullName.split('|')
   return [...words, ...new Array<string>(Math.max(0, Math.abs(row.arity) - words.length)).fill('1')]
 }
 
-/** PFDEBUG has the flag `admin`, but is about a key, so it has to run where that is. */
+/** PFDEBUG has the `admin` flag but takes a key, so it must run on that key's node. */
 function rowsOf(stage: MeshStage): readonly CommandRow[] {
   const rows = stage.nodes[0]!.node.table.byNumber
   return rows.filter(
@@ -65,7 +65,7 @@ function rowsOf(stage: MeshStage): readonly CommandRow[] {
   )
 }
 
-test('commands that administer a node or change a connection are refused in forwards of other nodes', () => {
+test('forwarded administrative and connection commands are refused', () => {
   const stage = new MeshStage(1)
   const refused = rowsOf(stage).filter((row) => !row.travels)
   for (const row of refused)
@@ -95,7 +95,7 @@ test('forwarded requests with keys run, alone and in a transaction', () => {
   assert.equal(forward(node!, [TRANSACTION, rawOf(['INCR', KEY]).toString('latin1')]), '*1\r\n:2\r\n')
 })
 
-test('a transaction that holds an administrative command runs that command where its client is connected', () => {
+test('an administrative command in a transaction runs on the coordinator', () => {
   const [here, there] = new MeshStage(3).nodes
   const queue = ['MULTI', `SET ${KEY} 1`, 'CONFIG GET port', 'EXEC', `EXISTS ${KEY}`]
   assert.match(here!.client().request(...queue), /\*2\r\n\+OK\r\n\*2\r\n.*:1\r\n$/s)

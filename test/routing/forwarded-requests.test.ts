@@ -1,5 +1,5 @@
-// Buffers of forwarded requests: other nodes send thousands of frames, so each frame must reuse or release what it
-// takes.
+// Tests buffer management for forwarded requests. Peers send thousands of frames, so each frame must reuse or release
+// its buffers.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -1,4 +1,5 @@
-// Assertions of forwarding: a wrong call fails one, and a malformed reply of a peer becomes an error for the client.
+// Tests assertions in forwarding: an invalid internal call fails an assertion, whereas a malformed peer reply becomes a
+// client error.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -53,7 +54,7 @@ test('a second reply, outcome or parked request fails an assertion', () => {
   assert.throws(() => splitWith('*2\r\n_\r\n_\r\n').fillReply(0, OK), AssertionFailure)
 })
 
-test('replies of parts that are too short, or are no arrays, become an error', () => {
+test('a sub-request reply that is too short or not an array becomes an error', () => {
   assert.equal(`${splitWith('*2\r\n_\r\n_\r\n').joined()}`, '*2\r\n_\r\n_\r\n')
   for (const reply of ['', '+OK\r\n', '*2\r\n_\r\n', '*2\r\n_\r\n$9\r\nab\r\n'])
     assert.equal(splitWith(reply).joined(), MALFORMED)

@@ -62,7 +62,7 @@ function stage(ports: Partial<ForwardPorts> = {}) {
   return { primary, forwards, requests, replies, due, send, wait }
 }
 
-test('forwarded requests are counted until their replies arrive, and above the limit there is no room', () => {
+test('forwarded requests count against the limit until their replies arrive', () => {
   const { requests, forwards, send } = stage()
   forwards.limits.countMax = 2
   assert.equal(forwards.hasRoom(1), true)
@@ -74,7 +74,7 @@ test('forwarded requests are counted until their replies arrive, and above the l
   assert.deepEqual([forwards.count, forwards.bytes, forwards.hasRoom(1)], [0, 0, true])
 })
 
-test('the bytes of forwarded requests are counted as well, also while they wait for a retry', () => {
+test('the bytes of forwarded requests are also counted, including while they await a retry', () => {
   const { requests, forwards, send, wait } = stage()
   forwards.limits.bytesMax = 100
   send(`SET a ${'x'.repeat(100)}`)
@@ -90,7 +90,7 @@ test('the bytes of forwarded requests are counted as well, also while they wait 
   assert.deepEqual([forwards.count, forwards.bytes], [0, 0])
 })
 
-test('a round too long for one frame is sent in several, in order', () => {
+test('a batch of requests too large for one frame is sent in several, in order', () => {
   const { requests, forwards, send } = stage()
   forwards.limits.frameBytes = 200
   for (let i = 0; i < 5; i++) send(`SET key:${i} ${'x'.repeat(60)}`)
@@ -99,7 +99,7 @@ test('a round too long for one frame is sent in several, in order', () => {
   assert.ok(requests.every(({ bytes }) => bytes < 300))
 })
 
-test('a request to an overloaded node is repeated twice, and then the client gets -TRYAGAIN', () => {
+test('a request to an overloaded node is retried twice, and then the client gets -TRYAGAIN', () => {
   for (const isWrite of [true, false]) {
     const { requests, forwards, replies, send, wait } = stage()
     send('GET a', isWrite)
@@ -116,7 +116,7 @@ test('a request to an overloaded node is repeated twice, and then the client get
   }
 })
 
-test('a frame that was refused for lack of room does not block the next one', () => {
+test('a frame refused for lack of capacity does not block the next one', () => {
   const { requests, forwards, send } = stage()
   send('SET a 1')
   forwards.flush()
@@ -132,7 +132,7 @@ test('a frame that was refused for lack of room does not block the next one', ()
   )
 })
 
-test('frames behind one that was not taken do not overtake its requests', () => {
+test('frames sent after a refused frame do not overtake its requests', () => {
   for (const hasLeft of [true, false]) {
     const { requests, forwards, send, wait } = stage()
     send('SET a v1')
@@ -156,7 +156,7 @@ test('frames behind one that was not taken do not overtake its requests', () => 
   }
 })
 
-test('a request that came back waits for earlier ones, but not for its delay once the slot has another primary', () => {
+test('a refused request waits for earlier ones, but skips its retry delay once the slot has a new primary', () => {
   const { due, primary, requests, forwards, send } = stage()
   const look = (): void => {
     due
@@ -180,7 +180,7 @@ test('a request that came back waits for earlier ones, but not for its delay onc
   assert.deepEqual([requests[2]!.peerId, requests[2]!.values], ['q', '12'])
 })
 
-test('a node that has refused a request refuses the next ones of its client, until one is sent again', () => {
+test('after refusing a request, a node refuses later ones from the same client until one is retried', () => {
   const roles = { isTogether: false, counters: { primariesGained: 0 } }
   let nowMs = 0
   const refused = new RefusedClients(roles as SlotRoles, () => nowMs)
@@ -203,7 +203,7 @@ test('a node that has refused a request refuses the next ones of its client, unt
   assert.equal(refused.count, 0)
 })
 
-test('the memory of answered requests is reused for the next ones', () => {
+test('the memory of completed requests is reused', () => {
   const { requests, forwards, replies, send } = stage()
   const bytes = Buffer.from([1, 0, 0, 0, 4, 0, 0, 0, ...Buffer.from(':12\r')])
   const sendAndAnswer = (): void => {
@@ -218,7 +218,7 @@ test('the memory of answered requests is reused for the next ones', () => {
   assert.deepEqual([made, replies.length], [[], 101])
 })
 
-test('a write without a trace goes to one other node at most, and never back to its first primary', () => {
+test('an in-doubt write that no node has seen is retried on at most one other node, never on its original primary', () => {
   for (const [nextId, peerIds] of [
     ['q', ['p', 'q']],
     ['p', ['p']],
@@ -243,8 +243,8 @@ test('a write without a trace goes to one other node at most, and never back to 
   }
 })
 
-test('a finished frame leaves its large buffer to the next long frame, and keeps its own', () => {
-  // Test files share a process, and so the pool.
+test('a finished frame releases its large buffer for the next large frame and keeps its own buffer', () => {
+  // Test files share a process, and therefore the pool.
   emptyLargePool()
   const [first, second] = [new Frame(), new Frame()]
   const own = first.raws.bytes
@@ -256,7 +256,7 @@ test('a finished frame leaves its large buffer to the next long frame, and keeps
   assert.equal(second.raws.bytes, large)
 })
 
-test('a read goes to the next primary only if it is short: a long one may have ended the first', () => {
+test('a read is retried on the next primary only if it is small, because a large one may have crashed the first', () => {
   const { forwards, primary, replies, requests, send, wait } = stage()
   send('GET short', false)
   send(`GET ${'x'.repeat(2 ** 20)}`, false)

@@ -1,5 +1,5 @@
 /*
- * Frames of forwarded requests that a peer does not take: no request runs twice.
+ * Tests that no forwarded request runs twice when a peer refuses or loses frames.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -80,7 +80,7 @@ function repliesTo(count: number): Buffer {
   return Buffer.concat([head, Buffer.from('+OK\r\n'.repeat(count))])
 }
 
-test('the frames behind a refused one are sent again, and each request runs at most once', () => {
+test('frames after a refused one are resent, and each request runs at most once', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const { clock, forwards, ran, replies, send } = lossyPair(0.1, seed)
     for (let number = 0; number < 300; number++) {
@@ -99,7 +99,7 @@ test('the frames behind a refused one are sent again, and each request runs at m
   }
 })
 
-test('after a link has broken with a frame in it, the next frames run once and in order', () => {
+test('after a link fails with a frame in flight, later frames run once and in order', () => {
   const { clock, forwards, ran, replies, send, breakNext } = lossyPair(0, 1)
   for (let number = 0; number < 5; number++) {
     if (number === 1) breakNext()
@@ -124,7 +124,7 @@ test('a frame of a closed link does not run after a later frame has arrived', ()
   assert.ok(!order.takes('a', BIRTH, 3, 4), 'and ends the one before')
 })
 
-test('above the limit of remembered peers the first one without a link is forgotten', () => {
+test('over the limit of tracked peers, the first disconnected one is evicted', () => {
   const order = new FrameOrder((peerId) => peerId === 'a')
   order.limits.peersMax = 2
   for (const id of ['a', 'b', 'c']) order.takes(id, BIRTH, 0, 7)

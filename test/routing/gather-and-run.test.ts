@@ -1,11 +1,13 @@
-/* Reads that need values of several nodes at once. */
+/*
+ * Tests reads that combine values from several nodes.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { keyOf, MeshStage } from './mesh-stage.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
 
-test('set commands work over sets of several nodes', () => {
+test('set commands work across nodes', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   client.request(`SADD ${A} 1 2 3`, `SADD ${B} 2 3 4`, `SADD ${C} 3 4 5`)
@@ -16,7 +18,7 @@ test('set commands work over sets of several nodes', () => {
   assert.equal(client.request(`SUNION ${A} ${A} ${A}`).slice(0, 2), '*3')
 })
 
-test('sorted sets and strings of several nodes work as well, in the protocol of the client', () => {
+test("sorted set and string commands work across nodes, in the client's protocol", () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[1]!.client()
   client.request('HELLO 3', `ZADD ${A} 1 x 2 y`, `ZADD ${B} 10 y`, `SET ${C} ohmytext`)

@@ -6,7 +6,7 @@ import { waitOf } from '../../src/replication/writes/reply-barrier.ts'
 import { HeldReplies } from '../../src/routing/forwarding/turn-barriers.ts'
 import type { SessionConnection } from '../../src/session/session.ts'
 
-test('a script whose writes are confirmed keeps its reply when the votes on its reads come too late', () => {
+test('a script whose writes have committed keeps its reply when the votes on its reads arrive too late', () => {
   const slabs = new SlabPool()
   const writer = new ReplyWriter(slabs)
   const pending = new PendingReplies(writer, slabs)

@@ -1,4 +1,5 @@
-// What a node replies about the last frame that a primary has taken. Whole failovers are in simulation/one-redis.test.ts.
+// Tests queries for the last frame that a primary accepted. End-to-end failovers are in
+// test/simulation/one-redis.test.ts.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -32,7 +33,7 @@ function stage() {
   }
 }
 
-test('a node names the last frame only when it can hear no more from that process', () => {
+test('a node reports the last frame only once no more messages can arrive from that process', () => {
   const { frames, lastTaken, links, taken } = stage()
   taken('c', 8)
   taken('c', 7)
@@ -47,14 +48,14 @@ test('a node names the last frame only when it can hear no more from that proces
   assert.equal(lastTaken('c'), 0)
 })
 
-test('a node knows nothing of another process of the primary or of the coordinator', () => {
+test('a node reports nothing for a different generation of the primary or the coordinator', () => {
   const { frames, lastTaken, taken } = stage()
   taken('c', 8)
   frames.onRefused(PRIMARY.id)
   assert.deepEqual([lastTaken('c', 2), lastTaken('c', 1, { ...PRIMARY, birth: 6 })], [0, 0])
 })
 
-test('a node keeps the frames of 1024 coordinators, and none that an edge node names', () => {
+test('a node tracks frames for 1024 coordinators, and ignores frames reported by an edge node', () => {
   const { frames, lastTaken, taken } = stage()
   for (let i = 0; i <= 1024; i++) taken(`c${i}`, 1)
   taken('c0', 2)

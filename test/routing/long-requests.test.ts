@@ -1,4 +1,6 @@
-/* Long requests: sent in frames of their own, and refused if they do not fit into any. */
+/*
+ * Tests large requests, which are sent in separate frames and refused if they exceed the frame limit.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
@@ -8,7 +10,7 @@ import { keyOf, MeshStage } from './mesh-stage.ts'
 const [A, B] = [0, 1].map((number) => keyOf(number, 'key')) as [string, string]
 const VALUE = 'x'.repeat(6 * 1024 * 1024)
 
-test('a long round to one node is sent in several frames, in order', () => {
+test('a large batch of requests to one node is sent in several frames, in order', () => {
   const stage = new MeshStage(3)
   const node = stage.nodes[0]!
   node.forwards.flow.limits = { totalBytes: 1e9, clientBytes: 1e9, startBytes: 1e9, longBytes: 4096 }

@@ -1,4 +1,6 @@
-/* Heartbeats and events of members, published to the node's own clients. */
+/*
+ * Tests the publishing of member heartbeats and membership events to the node's local clients.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { EventBus, type GossipEvent, type Membership, type MonitorPeer } from '../../gossip/index.ts'
@@ -100,7 +102,7 @@ test('changes of status, of the leader and of this node are published, and inter
   assert.equal(stage.reported.at(-1)![1].liveness, 'evicted')
 })
 
-test('the channel reports once a second that a member was heard, and nothing for a silent member', () => {
+test('the channel reports heartbeats once a second, and nothing for an unresponsive member', () => {
   const stage = new Stage()
   stage.peers.push({ id: PEER, heardMs: 0 }, { id: 'silent', heardMs: 0 })
   for (let i = 0; i < 100; i++) {

@@ -1,7 +1,7 @@
 /*
- * Mesh stage: a mesh of whole nodes without links. Routing, replication and slot recovery are real; the test decides
- * which nodes are alive, which own each slot and when frames arrive. Frames are in one queue and delivered in order;
- * time passes only when the queue is empty.
+ * Test harness for a mesh without a transport layer. Routing, replication and slot recovery are real; the test controls
+ * which nodes are alive, which own each slot and when frames arrive. Frames share one FIFO queue, and time advances
+ * only when that queue is empty.
  */
 
 import { type Args, SlabPool } from '../../resp/index.ts'
@@ -83,7 +83,7 @@ export class MeshStage {
     this.update()
   }
 
-  /** All nodes update their view of members and owners. */
+  /** Refreshes every live node's view of membership and slot ownership. */
   update(): void {
     for (const node of this.nodes) if (this.alive.has(node.id)) node.update()
   }
@@ -117,7 +117,7 @@ export class MeshStage {
     this.#timers.sort((a, b) => a.atMs - b.atMs)
   }
 
-  /** Delivers all frames, and lets time pass while a client waits. */
+  /** Delivers all queued frames and advances time until `isDone` returns true or the timeout expires. */
   settle(isDone: () => boolean = () => false): void {
     const endMs = this.nowMs + PATIENCE_MS
     for (;;) {
@@ -165,19 +165,19 @@ export class StageNode {
     policy: null,
     clientAddressOf: (id) => `${id}:6379`,
   }
-  /** Its thread sends busy notices while the node is paused. */
+  /** Simulates a background thread that sends busy notices while the node is paused. */
   isSpokenFor = false
   /** The offset of this node's wall clock. */
   skewMs = 0
-  /** Frames to these nodes are lost: requests get no reply before their deadline. */
+  /** Frames sent to these nodes are dropped, so requests to them time out. */
   readonly deafTo = new Set<string>()
-  /** Only effects for these nodes are lost. */
+  /** Effect frames sent to these nodes are dropped; other frames still arrive. */
   readonly losesEffectsTo = new Set<string>()
-  /** By slot: terms that this node has promised to others than the primary. */
+  /** Maps a slot to the term this node has promised to a node other than the primary. */
   readonly promised = new Map<number, number>()
-  /** Slots for which this node does not know its promises. */
+  /** Slots for which this node does not know which terms it has promised. */
   readonly uninformed = new Set<number>()
-  /** Keys that may have been deleted hours ago. */
+  /** Pending checks for keys that may have been deleted hours ago. */
   readonly late: { name: KeyName; done: (isAlive: boolean) => void }[] = []
   readonly #stage: MeshStage
   readonly #bound = new Verbs()
@@ -329,7 +329,7 @@ export class StageNode {
     this.readIndex.flush()
   }
 
-  /** A running peer is reached again at once. A killed one refuses connections, and has been replaced. */
+  /** Stub fencing: a live peer is reachable immediately; a killed one refuses connections and counts as replaced. */
   #fences(): typeof NO_FENCING {
     return {
       ...NO_FENCING,
@@ -356,14 +356,14 @@ export class StageNode {
     this.router.onTurnEnd(session)
   }
 
-  /** Recovers the slots of which it is the primary, and runs parked requests. */
+  /** Marks the given slots as recovered and runs the requests parked on them. */
   recoverSlots(slots: readonly number[]): void {
     for (const slot of slots) this.roles.noteRecovered(slot)
     this.#host.onTurnStart()
     this.parking.release(new Set(slots))
   }
 
-  /** The keys that this node has, as primary or replica. */
+  /** Number of keys stored on this node, as primary or replica. */
   get keyCount(): number {
     return this.node.space.keyCount.reduce((sum, count) => sum + count, 0)
   }
@@ -449,7 +449,7 @@ export class StageNode {
     this.router.onTurnEnd(session)
   }
 
-  /** Serves a request that another node has forwarded, or that has waited. */
+  /** Serves a forwarded or previously parked request. */
   serve(session: Session, args: Args): void {
     if (!this.#internal.takes(session, args)) this.node.dispatch.onRequest(session, args)
   }
@@ -530,7 +530,7 @@ export class StageNode {
     const flow = this.backlog.flowOf({ id: from, birth: 0 }, frameNumberOf(body))
     const respond: RespondForwarded = (reply, length) => this.#answer(callback, reply, length)
     new Forwarded(this.#host, nowMs, respond).begin(from, body, 0, body.length, flow).run()
-    // A link reads its next frames into the same buffer.
+    // A real link reuses its read buffer. Overwrite it to catch code that keeps a reference.
     body.fill(0xff)
   }
 
@@ -596,7 +596,7 @@ export class StageNode {
   }
 }
 
-/** A key in a slot of the given member: `name`, or `name1`, `name2` ... until one fits. */
+/** Returns the first of `name0`, `name1`, ... that hashes to a slot of the given member. */
 export function keyOf(number: number, name: string, count = 3): string {
   for (let i = 0; ; i++) {
     const key = `${name}${i}`

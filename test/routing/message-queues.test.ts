@@ -1,4 +1,6 @@
-/* Clients that publish much wait for nodes that still have to receive messages, and not for nodes that do not reply. */
+/*
+ * Tests pub/sub backpressure: fast publishers wait for nodes with a backlog, but not for unresponsive nodes.
+ */
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -15,7 +17,7 @@ const MESSAGE = Buffer.alloc(100_000)
 const WINDOW = 10
 const PATIENCE_MS = 1000
 
-/** A publisher and other nodes, which receive messages when the test says so. */
+/** A publisher and its peers. The test controls message delivery. */
 class Stage {
   nowMs = 0
   readonly peers = new Set(['b', 'c'])
@@ -47,7 +49,7 @@ class Stage {
     this.tick(0)
   }
 
-  /** Answers all requests that a node has received, including those that arrive meanwhile. */
+  /** Replies to all requests that a node has received, including those that arrive meanwhile. */
   answer(peerId: string, hearing: Hearing): void {
     for (let at = 0; at < this.#questions.length; at++) {
       if (this.#questions[at]!.peerId !== peerId) continue
@@ -107,7 +109,7 @@ test('a client that publishes faster than messages can be sent waits, and every 
   assert.equal(stage.relay.counters.dropped, 0)
 })
 
-test('each of many publishers may have one more message in flight, and continues when there is room', () => {
+test('each of many publishers may have one extra message in flight, and resumes when the queue drains', () => {
   const stage = new Stage()
   const publishers = Array.from({ length: 100 }, () => new Publisher())
   for (const publisher of publishers) publisher.publish(stage, 1)
@@ -119,7 +121,7 @@ test('each of many publishers may have one more message in flight, and continues
   assert.ok(publishers.every(({ isHeld }) => !isHeld))
 })
 
-test('a node that hangs delays publishers briefly, and then no more until it replies', () => {
+test('a hung node delays publishers once, briefly, and not again until it replies', () => {
   const stage = new Stage()
   const publisher = new Publisher()
   publisher.publish(stage, 1000)
@@ -159,7 +161,7 @@ test('a node that is unreachable or gone loses messages and delays no publisher'
   }
 })
 
-test('a request for which the link has no room is sent again', () => {
+test('a request is resent if the link was full', () => {
   const stage = new Stage()
   const publisher = new Publisher()
   publisher.publish(stage, 1000)

@@ -1,4 +1,6 @@
-/* Writes over keys of several nodes: done in steps, without losing a value. */
+/*
+ * Tests cross-node writes, which run in several steps and must never lose a value.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
@@ -22,7 +24,7 @@ function beforeRequest(stage: MeshStage, number: number, name: string, run: () =
   }
 }
 
-/** Runs a request of another client, at once at the node itself. */
+/** Runs another client's request immediately, directly on the node. */
 function meanwhile(stage: MeshStage, number: number, ...words: string[]): void {
   const node = stage.nodes[number]!
   node.node.dispatch.onRequest(node.client().session, Args.from(...words))
@@ -132,7 +134,7 @@ function onRequests(stage: MeshStage, number: number, name: string, run: (words:
   }
 }
 
-test('RENAME has an open outcome if it has written the new key and its second attempt is refused', () => {
+test('RENAME has an unknown outcome if it has written the new key and its second attempt is refused', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   client.request(`SET ${A} old`)
@@ -150,7 +152,7 @@ test('RENAME has an open outcome if it has written the new key and its second at
   assert.equal(client.request(`GET ${B}`), '$3\r\nold\r\n')
 })
 
-test('RENAME of a long value happens at each owner, without sending the value', () => {
+test('RENAME of a large value runs locally on each owner, without sending the value', () => {
   for (const [command, count] of [
     ['SADD', 'SCARD'],
     ['ZADD', 'ZCARD'],
@@ -181,7 +183,7 @@ test('RENAME of a long value happens at each owner, without sending the value', 
   }
 })
 
-test('an owner that learns of the new key a little later does not need the long value sent', () => {
+test('a large value need not be sent to an owner that learns of the new key slightly late', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   const [, target, third] = stage.nodes
@@ -196,7 +198,7 @@ test('an owner that learns of the new key a little later does not need the long 
   assert.equal(third!.replica.counters.gaps, 0)
 })
 
-test('RENAME of a long value moves the latest value if it changes meanwhile', () => {
+test('RENAME of a large value moves the latest value if it changes meanwhile', () => {
   for (const name of ['RENAME', 'RENAMENX']) {
     const stage = new MeshStage(3)
     const client = stage.nodes[2]!.client()
@@ -212,7 +214,7 @@ test('RENAME of a long value moves the latest value if it changes meanwhile', ()
   }
 })
 
-test('RENAMENX of a long value keeps an existing value of the new key', () => {
+test('RENAMENX of a large value keeps an existing destination', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   client.request(`SADD ${A} ${LONG.join(' ')}`, `SET ${B} there`)
@@ -222,7 +224,7 @@ test('RENAMENX of a long value keeps an existing value of the new key', () => {
   )
 })
 
-test('a long value is sent to a primary of the new key that does not have it', () => {
+test("a large value is sent to the new key's primary if that node lacks it", () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   stage.nodes[0]!.losesEffectsTo.add('node-1')
@@ -343,7 +345,7 @@ test('a stored result wakes blocked clients, fails transactions that watch the k
   )
 })
 
-test('no result is stored from an unconfirmed source', () => {
+test('no result is stored from an uncommitted source', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   const primary = stage.nodes[1]!
@@ -370,7 +372,7 @@ test('each step sees the earlier requests of its client, and later requests wait
   assert.equal(replies, '+OK\r\n+OK\r\n$1\r\n1\r\n:1\r\n:2\r\n:2\r\n')
 })
 
-test('commands that need all their keys at one moment are refused', () => {
+test('commands that need atomic access to all their keys are refused', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   client.request(`RPUSH ${A} 1`)
@@ -379,7 +381,7 @@ test('commands that need all their keys at one moment are refused', () => {
   }
 })
 
-/** SORT data for 1, 2 and 3: each weight and name is at another node. */
+/** Writes the SORT data for 1, 2 and 3, with weights and names on different nodes. */
 function weigh(client: { request(...requests: string[]): string }): void {
   client.request(`RPUSH ${A} 1 2 3`, 'MSET w:1 30 w:2 10 w:3 20', 'MSET n:1 one n:2 two n:3 three')
 }

@@ -1,4 +1,6 @@
-/* Requests that only read, although their command can write: no client gets an unknown outcome for them. */
+/*
+ * Tests read-only invocations of commands that can write. They never end with an unknown outcome.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { keyOf, MeshStage } from './mesh-stage.ts'
@@ -25,7 +27,7 @@ for (const [request, reply] of [
   [`GETEX ${TEXT}`, '$1\r\na\r\n'],
   [`BITFIELD ${TEXT} GET u8 0 GET u4 0`, '*2\r\n:97\r\n:6\r\n'],
 ] as const) {
-  test(`${request.split(' ')[0]} is repeated without a reply if it only reads: ${request}`, () => {
+  test(`read-only ${request.split(' ')[0]} is retried if no reply arrives: ${request}`, () => {
     assert.equal(requestUnheard(request), reply)
     assert.match(
       requestUnheard('MULTI', request, 'EXEC'),
@@ -34,7 +36,7 @@ for (const [request, reply] of [
   })
 }
 
-test('the same commands are not repeated if they write', () => {
+test('the same commands are not retried if they write', () => {
   for (const request of [
     `SORT ${LIST} STORE ${OTHER}`,
     `GETEX ${TEXT} PERSIST`,

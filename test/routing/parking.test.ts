@@ -12,7 +12,7 @@ function someone(): Session {
   return { connection: quiet, isBlocked: false } as unknown as Session
 }
 
-test('a request above the limit is refused and counted, and a free place is used again', () => {
+test('a request over the limit is refused and counted, and freed capacity is reused', () => {
   let nowMs = 0
   const run: Session[] = []
   const expired: Session[] = []

@@ -30,7 +30,7 @@ test('a message reaches subscribers and patterns at every node once, and PUBLISH
   }
 })
 
-test('the messages of one round are sent in one frame to each other node, in order', () => {
+test('messages from one event loop iteration are sent in one frame per peer, in order', () => {
   const stage = new MeshStage(3)
   const listener = stage.nodes[2]!.client()
   listener.request('SUBSCRIBE a b')
@@ -123,7 +123,7 @@ test("with redirects on, SSUBSCRIBE replies -MOVED with the primary of the chann
   assert.equal(node.node.state.channels.shardChannelCount, 0)
 })
 
-test('shard channels work at once, even if their slots are recovering', () => {
+test('shard channels work immediately, even while their slots are recovering', () => {
   const stage = new MeshStage(2)
   stage.isRecoveryHeld = true
   stage.kill(1)
@@ -146,7 +146,7 @@ test('PUBLISH in a transaction reaches every node, and returns the number of all
   }
 })
 
-test('SPUBLISH does not wait for a silent node, and messages that may be lost are counted', () => {
+test('SPUBLISH does not wait for an unresponsive node, and possibly lost messages are counted', () => {
   const stage = new MeshStage(3)
   const listeners = stage.nodes.map((node) => node.client())
   for (const listener of listeners) listener.request(`SSUBSCRIBE ${A}`)
@@ -193,7 +193,7 @@ function relayInto(sizes: number[]): PubsubRelay {
   )
 }
 
-test('many messages in one round are sent in several frames', () => {
+test('a large burst of messages is sent in several frames', () => {
   const sizes: number[] = []
   const relay = relayInto(sizes)
   const session = ownSession()
@@ -212,7 +212,7 @@ test('many messages in one round are sent in several frames', () => {
   assert.ok(sizes.every((size) => size <= FRAME_BYTES))
 })
 
-test('a malformed frame delivers the messages before the defect', () => {
+test('a malformed frame delivers the messages that precede the corruption', () => {
   const channels = new Channels()
   const reported: string[] = []
   channels.publish = (channel) => reported.push(channel)

@@ -1,6 +1,6 @@
-// Read index: when the reply to a command that changed nothing may be sent. This concerns quorum reads, and writes
-// without effect. The numbered tests are the counter-examples for which the rule in read-index.ts was made. Random
-// seeds rarely find most of them.
+// Tests the read index, which decides when a command that changed nothing (a quorum read or a no-op write) may reply.
+// The numbered tests are the counterexamples that motivated the rule in read-index.ts. Random seeds rarely find most of
+// them.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -43,7 +43,7 @@ function silence(by: StageNode, ...others: readonly StageNode[]): void {
   for (const other of others) by.deafTo.add(other.id)
 }
 
-/** The key as this node has it. */
+/** This node's local value of the key. */
 function valueAt({ node }: StageNode): string | undefined {
   const ref = node.space.peek(0, Buffer.from(KEY), 0, KEY.length)
   return ref === 0
@@ -75,7 +75,7 @@ test('the reply to a command that changed nothing waits until a quorum has voted
   assert.equal(client.read(), ':0\r\n$-1\r\n:1\r\n')
 })
 
-test('all replies of one round share one vote request with six bytes per slot, however many keys they read', () => {
+test('all replies in one event loop iteration share one vote request of six bytes per slot, however many keys they read', () => {
   const { client, primary } = scene(`SADD ${KEY} m`)
   const { counters } = primary.readIndex
   const { rounds } = counters
@@ -84,7 +84,7 @@ test('all replies of one round share one vote request with six bytes per slot, h
   assert.deepEqual([counters.rounds - rounds, counters.replies, primary.readIndex.waiting], [1, 50, 0])
 })
 
-test('errors and reads at ONE are answered at once', () => {
+test('errors and reads at ONE reply immediately', () => {
   const { client, primary, second, third } = scene(`SADD ${KEY} m`)
   silence(primary, second, third)
   assert.match(
@@ -155,7 +155,7 @@ test('a vote request that no reply waits for does not delay the next one', () =>
   assert.equal(client.read(), '$2\r\nv2\r\n', 'it has run again')
 })
 
-test('replies above the limit are refused at once, and their commands run again when there is room', () => {
+test('replies over the limit are refused immediately, and their commands are rerun when capacity is available', () => {
   const { client, primary } = scene(`SET ${KEY} v`)
   primary.readIndex.limits.waitingMax = 2
   const read = (count: number): string => client.request(...new Array<string>(count).fill(`GET ${KEY}`))
@@ -164,7 +164,7 @@ test('replies above the limit are refused at once, and their commands run again 
   assert.equal(primary.readIndex.waiting, 0)
 })
 
-test('1: a primary that does not know it was deposed answers no reads', () => {
+test('1: a primary that does not know it was deposed serves no reads', () => {
   const { client, primary, second, stage, third } = scene(`SET ${KEY} old`)
   for (const owner of [second, third]) owner.promised.set(SLOT, 99)
   client.send(`GET ${KEY}`, 'PING')
@@ -173,7 +173,7 @@ test('1: a primary that does not know it was deposed answers no reads', () => {
   assert.equal(primary.promised.get(SLOT), 99, 'and it has heard of that')
 })
 
-test('1: an acknowledgement that was sent before the command ran is no vote', () => {
+test('1: an acknowledgment sent before the command ran does not count as a vote', () => {
   const { client, second, stage, third } = scene(`SET ${KEY} old`)
   client.send(`SET ${KEY} own`)
   stage.settle(() => client.hasReply)
@@ -206,7 +206,7 @@ test('3: a write whose batch was lost is sent again before a read returns it', (
   assert.equal([second, third].filter((owner) => valueAt(owner) === 'v2').length >= 1, true)
 })
 
-test('4: an entry of a former term gets the present term before a read returns it, so that no intermediate primary can replace it', () => {
+test('4: an entry from an earlier term gets the current term before a read returns it, so no intermediate primary can replace it', () => {
   const all = scene(`SET ${KEY} v`)
   const { client, primary, second, third } = all
   claimAnew(all, 99)
@@ -219,7 +219,7 @@ test('4: an entry of a former term gets the present term before a read returns i
   }
 })
 
-test('4: a tombstone of a former term gets the present term as well', () => {
+test('4: a tombstone from an earlier term also gets the current term', () => {
   const all = scene(`SET ${KEY} v`, `DEL ${KEY}`)
   claimAnew(all, 99)
   assert.equal(all.client.request(`GET ${KEY}`), '$-1\r\n')
@@ -245,7 +245,7 @@ test("5: an entry that arrives late as a hint gets the primary's term at the fir
   assert.equal(valueAt(third), 'late')
 })
 
-test('6: a possibly deleted value is returned only after the other owners were asked', () => {
+test('6: a possibly deleted value is returned only after querying the other owners', () => {
   const all = scene(`SET ${KEY} v`)
   const { client, primary, stage } = all
   claimAnew(all, 99)
@@ -258,7 +258,7 @@ test('6: a possibly deleted value is returned only after the other owners were a
   assert.equal(client.read(), '$1\r\nv\r\n')
 })
 
-test('a primary that loses the slot while it asks about a possibly deleted value neither writes nor returns it', () => {
+test('a primary that loses the slot while checking a possibly deleted value neither writes nor returns it', () => {
   const all = scene(`SET ${KEY} v`)
   const { client, primary, stage } = all
   claimAnew(all, 99)
@@ -315,7 +315,7 @@ test('10: votes are counted with the owners and the term at which the command ra
   assert.match(client.read(), /^-TRYAGAIN .*\r\n\+PONG\r\n$/)
 })
 
-test('10: a reply of an old term that is tried again does not push out a reply of the new term', () => {
+test('10: a retried reply from an old term does not displace a reply from the new term', () => {
   const all = scene(`SET ${KEY} v`)
   const { primary, second, stage, third } = all
   const { readIndex } = primary
@@ -342,7 +342,7 @@ test('11: a command does not run again if its client has written after it', () =
   assert.match(first!, /^-TRYAGAIN /)
 })
 
-test('11: without later requests of its client a command runs again at the new primary, whichever node the client uses', () => {
+test('11: a command is rerun on the new primary if its client has sent nothing since, whichever node the client uses', () => {
   for (const entry of [0, 1]) {
     const { second, stage, third } = scene(`SET ${KEY} old`)
     const client = stage.nodes[entry]!.client()

@@ -1,6 +1,6 @@
 /*
- * After a long command a primary continues at once, but sends no reply before a quorum has voted for it; after a
- * pause of the whole process it recovers its slots again.
+ * After a long-running command, a primary resumes immediately but holds its replies until a quorum has voted for it.
+ * After a process pause, it recovers its slots again.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -31,7 +31,7 @@ function scene(isSpokenFor: boolean): Scene {
   return { stage, primary, others: stage.nodes.filter((node) => node !== primary), client }
 }
 
-test('a primary that was blocked for long answers reads once the other owners have voted for it', () => {
+test('after a long stall, a primary serves reads once the other owners have voted for it', () => {
   const { client, primary, stage } = scene(true)
   stage.nowMs += PAUSE_MS
   client.send(`GET ${KEY}`)
@@ -44,7 +44,7 @@ test('a primary that was blocked for long answers reads once the other owners ha
   assert.equal(primary.readIndex.counters.rounds, rounds, 'from then on it needs no votes')
 })
 
-test('a primary that was replaced while it was blocked recovers the slot before it answers reads', () => {
+test('a primary that was replaced during a stall recovers the slot before it serves reads', () => {
   const { client, others, primary, stage } = scene(true)
   stage.isRecoveryHeld = true
   for (const owner of others) owner.promised.set(SLOT, 99)
@@ -55,7 +55,7 @@ test('a primary that was replaced while it was blocked recovers the slot before 
   assert.equal(primary.roles.roles[SLOT], RECOVERING)
 })
 
-test('a primary whose process was stopped recovers its slots before it answers reads', () => {
+test('a primary whose process was paused recovers its slots before it serves reads', () => {
   const { client, primary, stage } = scene(false)
   stage.isRecoveryHeld = true
   stage.nowMs += PAUSE_MS
@@ -64,7 +64,7 @@ test('a primary whose process was stopped recovers its slots before it answers r
   assert.equal(client.read(), '')
 })
 
-test('a primary whose process is stopped while it asks for votes needs none after its recovery', () => {
+test('a primary that is paused while requesting votes needs none after its recovery', () => {
   const { client, primary, stage } = scene(true)
   stage.nowMs += PAUSE_MS
   client.send('PING')
@@ -79,7 +79,7 @@ test('a primary whose process is stopped while it asks for votes needs none afte
   assert.equal(primary.readIndex.counters.replies, replies)
 })
 
-test('a replica that was blocked for long answers a READONLY client without votes', () => {
+test('after a long stall, a replica serves a READONLY client without votes', () => {
   const { others, stage } = scene(true)
   const replica = others[0]!
   const client = replica.client()

@@ -1,4 +1,4 @@
-// Pieces of long replies of a primary: assembled completely, or not at all.
+// Tests fetching large replies from a primary in chunks: a reply is assembled completely or not at all.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -78,7 +78,7 @@ test('a refused fetch is sent again, and a deferred request is never mistaken fo
   assert.deepEqual([replies.at(-1), lostWith], ['2: lost', [FAILED]])
 })
 
-test('a malformed piece ends the fetch, and the outcome of its request is unknown', () => {
+test('a malformed chunk ends the fetch, and the outcome of its request is unknown', () => {
   const cut = (end: number): ForwardOutcome => {
     const body = new ByteWriter()
     for (const value of [0, 0, 3, 0]) body.u32(value)

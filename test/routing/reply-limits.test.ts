@@ -1,4 +1,4 @@
-// No short request makes a node build a reply that its memory cannot hold, at whichever node it runs.
+// Tests that a small request cannot make any node build a reply too large for its memory.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -16,7 +16,7 @@ function stage(directive = 'proto-max-reply-len 1mb') {
   }
   configure(directive)
   const client = mesh.nodes[0]!.client()
-  /** Only the beginning: a failure must not print megabytes. */
+  /** Truncates the reply, so that a failure does not print megabytes. */
   const say = (line: string): string => client.request(line).slice(0, 100)
   return { client, configure, mesh, say }
 }
@@ -51,7 +51,7 @@ test('XCLAIM and XREADGROUP stop delivering at the limit, and the rest comes wit
   assert.equal(entriesOf(`XCLAIM ${KEY} g c 0${' 1-1'.repeat(100)}`), 11)
 })
 
-test('a new consumer is refused when memory is full, and a known one goes on', () => {
+test('a new consumer is refused when memory is full, but an existing one can continue', () => {
   const { configure, say } = stage()
   say(`XGROUP CREATE ${KEY} g 0 MKSTREAM`)
   say(`XADD ${KEY} 1-1 f v`)
@@ -77,7 +77,7 @@ test('the limit counts neither the replies of other clients in the same frame no
   assert.match(client.request(`MGET ${KEY}${` {${KEY}}none`.repeat(100)}`), /^\*101\r\n/)
 })
 
-test('with maxmemory alone replies and the table of LCS are limited, but one value can always be read', () => {
+test('maxmemory alone limits replies and the LCS table, but a single value can always be read', () => {
   const mesh = new MeshStage(1)
   const client = mesh.nodes[0]!.client()
   const say = (line: string): string => client.request(line).slice(0, 100)
@@ -88,7 +88,7 @@ test('with maxmemory alone replies and the table of LCS are limited, but one val
   assert.match(say('LCS short short LEN'), /^-ERR Insufficient memory/)
 })
 
-test('the primary builds no more for a client of the HTTP port than a response may hold', () => {
+test('the primary caps a reply for an HTTP client at the response size limit', () => {
   const { client, say } = stage('maxmemory 0')
   say(`SET ${KEY} ${VALUE}`)
   client.session.isHttp = true

@@ -6,7 +6,7 @@ import { keyOf, MeshStage } from './mesh-stage.ts'
 
 const [A, B] = [keyOf(0, 'key'), keyOf(1, 'key')]
 const B2 = keyOf(1, 'other')
-/** The stage splits requests at spaces, so these scripts have none. */
+/** The harness splits requests on spaces, so these scripts contain none. */
 const CALL = 'return(redis.call(unpack(ARGV)))'
 const TWO_KEYS = "redis.call('get',KEYS[1])return(redis.call('exists',ARGV[1]))"
 
@@ -24,7 +24,7 @@ test('a script runs at the primary, and only its effects reach the replicas', ()
   )
 })
 
-test('declared keys of two slots are refused, also when one node serves both', () => {
+test('declared keys in two slots are refused, even when one node serves both', () => {
   const client = new MeshStage(3).nodes[1]!.client()
   assert.match(client.request(`EVAL ${CALL} 2 ${B} ${B2} ping`), /^-CROSSSLOT .*key-groups/)
 })

@@ -1,6 +1,6 @@
 /*
- * What the client's node does for requests that other nodes run: it shows them to MONITOR, but does not check its own
- * memory for them.
+ * Tests how the coordinator treats forwarded requests: they appear in MONITOR, but are not subject to its own memory
+ * limit.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -9,7 +9,7 @@ import { keyOf, MeshStage } from './mesh-stage.ts'
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key')) as [string, string, string]
 const FULL = /^-OOM command not allowed/
 
-/** The lines that MONITOR at this node has received since, without time and address. */
+/** Starts MONITOR on this node. The returned function yields the lines received, without timestamp and address. */
 function watching(stage: MeshStage, number: number): () => string[] {
   const monitor = stage.nodes[number]!.client()
   assert.equal(monitor.request('MONITOR'), '+OK\r\n')

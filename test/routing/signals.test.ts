@@ -11,7 +11,7 @@ const SCRIPT = "redis.call('incr',KEYS[1])return(redis.error_reply(ARGV[1]))"
 const KEY = keyOf(1, 'key')
 
 for (const error of [NOT_PRIMARY, String(STALE).slice(1, -2), NO_SCRIPT])
-  test(`the error of a script cannot pose as a signal of its primary: ${error.split(' ')[0]}`, () => {
+  test(`a script error cannot spoof a routing signal from the primary: ${error.split(' ')[0]}`, () => {
     const stage = new MeshStage(3)
     const [sha] = stage.nodes.map((node) => node.client().request(`SCRIPT LOAD ${SCRIPT}`).split('\r\n')[1]!)
     const client = stage.nodes[0]!.client()

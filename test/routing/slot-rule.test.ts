@@ -1,4 +1,6 @@
-/* The one rule for requests that must see all their keys at one moment, with placement spread and together. */
+/*
+ * Tests the slot rule for requests that need atomic access to all their keys, in sharded and single-primary mode.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { togetherPlacement } from '../../src/placement/together.ts'
@@ -19,7 +21,7 @@ function togetherStage(): MeshStage {
   return stage
 }
 
-/** The replies to each kind of such a request, through each node. */
+/** Sends each kind of atomic multi-key request through each node and returns the replies. */
 function repliesOver(stage: MeshStage, a: string, b: string): string[] {
   const requests = [
     [`MSETNX ${a} 1 ${b} 2`],
@@ -34,7 +36,7 @@ function repliesOver(stage: MeshStage, a: string, b: string): string[] {
   )
 }
 
-test('with spread two slots are refused although they have the same primary', () => {
+test('in sharded mode, keys in two slots are refused even if they have the same primary', () => {
   for (const reply of repliesOver(new MeshStage(3), keyOf(1, 'a'), keyOf(1, 'b')))
     assert.match(reply, /^-CROSSSLOT .*placement together/m)
 })
@@ -62,7 +64,7 @@ for (const [when, make, a, b] of [
   })
 }
 
-test('with together a request waits until the new primary has recovered every slot that it touches', () => {
+test('in single-primary mode, a request waits until the new primary has recovered every slot it touches', () => {
   const last = slotOf(Buffer.from('w:x'), 0, 3)
   for (const [lines, ending] of [
     [['RENAME w:x b', 'GET b'], '$1\r\n7\r\n'],
@@ -90,7 +92,7 @@ test('with together a request waits until the new primary has recovered every sl
   }
 })
 
-test('with together a flush in a transaction reaches all owners', () => {
+test('in single-primary mode, a flush in a transaction reaches all owners', () => {
   const stage = togetherStage()
   const client = stage.nodes[3]!.client()
   const keyCounts = () => stage.nodes.map(({ keyCount }) => keyCount)
@@ -100,7 +102,7 @@ test('with together a flush in a transaction reaches all owners', () => {
   assert.deepEqual(keyCounts(), [0, 0, 0, 0])
 })
 
-test('SWAPDB in a transaction moves the keys at all owners, and nothing if they are too long together', () => {
+test('SWAPDB in a transaction moves the keys on all owners, or none if their total size is too large', () => {
   const stage = togetherStage()
   const client = stage.nodes[3]!.client()
   client.request('MSET a 1 b 2', 'SELECT 1', 'RPUSH a x', 'MULTI', 'SWAPDB 0 1', 'SET c 3', 'EXEC')
@@ -116,7 +118,7 @@ test('SWAPDB in a transaction moves the keys at all owners, and nothing if they 
   assertSwapped()
 })
 
-test('a flush in a transaction removes nothing if the names of the keys are too long together', () => {
+test('a flush in a transaction removes nothing if the total size of the key names is too large', () => {
   const [primary] = togetherStage().nodes
   const client = primary!.client()
   for (let i = 0; i < 33; i++) client.request(`SET ${'k'.repeat(2 ** 20)}${i} 1`)
@@ -124,7 +126,7 @@ test('a flush in a transaction removes nothing if the names of the keys are too 
   assert.equal(primary!.keyCount, 33)
 })
 
-test('CLUSTER and MESH EXPLAIN tell the slot of the group', () => {
+test('CLUSTER and MESH EXPLAIN report the slot of the key group', () => {
   const client = new MeshStage(3).nodes[0]!.client()
   client.request('MSET bull:mail:1 a bull:video:1 b')
   assert.equal(client.request('CLUSTER KEYSLOT bull:mail:1'), `:${MAIL_SLOT}\r\n`)

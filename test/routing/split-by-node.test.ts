@@ -33,7 +33,7 @@ test('counts of several nodes add up', () => {
   for (const node of stage.nodes) assert.equal(node.keyCount, 0)
 })
 
-test('a request is not overtaken by those the client sent behind it', () => {
+test('a request is not overtaken by later requests from the same client', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   client.request(`MSET ${A} 1 ${B} 1 ${C} 1`)
@@ -67,7 +67,7 @@ test('a parked part makes the client wait, and no later request overtakes it', (
   assert.equal(client.read(), '*2\r\n$1\r\n1\r\n$1\r\n1\r\n+OK\r\n')
 })
 
-test('keys of several nodes are refused for a command that needs them at one moment', () => {
+test('keys on several nodes are refused for a command that needs atomic access to them', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   const refused = new RegExp(

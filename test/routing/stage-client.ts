@@ -1,13 +1,12 @@
 /*
- * Stage client: a client of a node of the mesh stage. It sends lines of words, and reads the replies in their wire
- * format.
+ * A client of one node in the mesh harness. Sends space-separated commands and returns the replies as raw RESP.
  */
 import { Args, ReplyWriter, SlabPool } from '../../resp/index.ts'
 import { PendingReplies } from '../../resp/pending-replies.ts'
 import { Session, type SessionConnection } from '../../src/session/session.ts'
 import type { MeshStage, StageNode } from './mesh-stage.ts'
 
-/** One client: its replies in order; its requests are held back while it is blocked. */
+/** Delivers replies in request order, and queues requests while the client is blocked. */
 export class StageClient implements SessionConnection {
   readonly session: Session
   unsentBytes = 0
@@ -37,13 +36,13 @@ export class StageClient implements SessionConnection {
     this.session.isAuthenticated = true
   }
 
-  /** Sends without waiting: lines of words split at spaces. */
+  /** Sends commands without waiting for replies. Each line is split into arguments at spaces. */
   send(...lines: string[]): void {
     for (const line of lines) this.#requests.push(Args.from(...line.split(' ')))
     this.#pump()
   }
 
-  /** Sends, waits until every reply has arrived, and returns them in their wire format. */
+  /** Sends commands, waits for all replies and returns them as raw RESP. */
   request(...lines: string[]): string {
     this.send(...lines)
     this.#stage.settle(() => this.hasReply)

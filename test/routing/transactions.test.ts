@@ -1,4 +1,6 @@
-/* MULTI, WATCH and EXEC if the keys are not at the client's node. */
+/*
+ * Tests MULTI, WATCH and EXEC on keys that are not on the coordinator.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
@@ -96,7 +98,7 @@ for (const [title, change] of [
   })
 }
 
-test('an aborted EXEC is a null to clients that speak RESP3', () => {
+test('an aborted EXEC returns null to RESP3 clients', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   client.request('HELLO 3', `WATCH ${B}`)
@@ -141,7 +143,7 @@ test('EXEC is refused if the watched keys are on several nodes', () => {
   )
 })
 
-test('WATCH of own and other keys notices both', () => {
+test('WATCH detects changes to both local and remote keys', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   client.request(`WATCH ${A}`)
@@ -171,7 +173,7 @@ test('SELECT in a forwarded transaction also changes the database of the client'
   )
 })
 
-test("a request that stays at the client's node runs in the database of its place in the queue", () => {
+test('a request that runs on the coordinator uses the database selected at its position in the queue', () => {
   const client = new MeshStage(3).nodes[0]!.client()
   const queue = [`GET ${B}`, 'CLIENT INFO', 'SELECT 2', 'SELECT 99', 'CLIENT INFO']
   assert.deepEqual(client.request('MULTI', ...queue, 'EXEC').match(/db=\d+/g), ['db=0', 'db=2'])

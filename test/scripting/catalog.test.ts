@@ -1,4 +1,6 @@
-/* Copies of a catalog agree. */
+/*
+ * Tests that replicas of a catalog converge.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import fc from 'fast-check'

@@ -1,4 +1,7 @@
-/* Function libraries stay within the limits of memory and time, also at a node that gets them from another one. */
+/*
+ * Tests that function libraries stay within the memory and time limits, including on a node that receives them from a
+ * peer.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { encodeFunctionDump } from '../../src/scripting/function-dump.ts'
@@ -6,7 +9,7 @@ import { NodeStage } from '../commands/node-stage.ts'
 
 const LIMITS = { 'lua-memory-limit': '32mb' }
 
-/** Its function returns the length of a string that the library keeps. */
+/** Builds a library that retains a string of `bytes` bytes. Its function returns the string's length. */
 function keeping(name: string, bytes: number): string {
   return `#!lua name=${name}\nlocal s = ('x'):rep(${bytes}) redis.register_function('${name}', function() return #s end)`
 }
@@ -24,7 +27,7 @@ function keptMegabytesAt({ node }: NodeStage): number {
   return Math.floor(node.state.scripting.limits.keptBytes / 10e6) * 10
 }
 
-test('libraries may keep half of lua-memory-limit together, and a script gets the rest', () => {
+test('libraries may retain half of lua-memory-limit in total, and a script gets the rest', () => {
   const stage = new NodeStage(LIMITS)
   const greedy = ['EVAL', "return #('x'):rep(25e6)", '0']
   assert.equal(stage.say('FUNCTION', 'LOAD', keeping('a', 12e6)), '$1\r\na\r\n')
@@ -38,7 +41,7 @@ test('libraries may keep half of lua-memory-limit together, and a script gets th
   assert.match(stage.say('FUNCTION', 'RESTORE', payload.toString('latin1')), /^-OOM .*lua-memory-limit/)
 })
 
-test('a library that was refused does not make room for the next one', () => {
+test('a refused library does not increase the memory available to the next one', () => {
   const stage = new NodeStage(LIMITS)
   const load = (name: string): string =>
     stage.say('FUNCTION', 'LOAD', `${keeping(name, 12e6)} --${'x'.repeat(20_000)}`)
@@ -76,7 +79,7 @@ test('values that functions add to their library cannot fill the heap', () => {
   assert.ok(Math.max(...counts) < 25, counts.join())
 })
 
-test('all libraries of FUNCTION RESTORE have one deadline', () => {
+test('all libraries in FUNCTION RESTORE share one deadline', () => {
   const stage = new NodeStage()
   const { ports } = stage.node.state
   const engine = ports.lua.engine()

@@ -1,4 +1,7 @@
-/* Everything about scripts that can grow has a limit, and a script that reaches one leaves the node and its data as they were. */
+/*
+ * Tests that every scripting resource is bounded, and that a script that hits a limit leaves the node and its data
+ * unchanged.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Pause } from '../../src/scheduling/pause.ts'
@@ -46,7 +49,7 @@ test('the list of refused scripts drops the oldest', () => {
   assert.equal(refused.list().length, REFUSED_COUNT_MAX)
 })
 
-test('a reply that is nested 10,000 deep ends in an error at the depth of Redis', () => {
+test('a reply nested 10,000 deep ends in an error at the same depth as in Redis', () => {
   const reply = new NodeStage().say('EVAL', 'local t = {} for i = 1, 10000 do t = {t} end return t', '0')
   assert.equal(reply, `${'*1\r\n'.repeat(7995)}-ERR reached lua stack limit\r\n`)
 })
@@ -66,7 +69,7 @@ test('the stack never overflows in the middle of a command', () => {
   }
 })
 
-test('a reader that cannot move to a thread is killed at the threshold', () => {
+test('a read-only script that cannot move to a thread is killed at the threshold', () => {
   const stage = new NodeStage({ 'busy-reply-threshold': '1' })
   assert.match(
     stage.say('EVAL', "while true do redis.call('get', 'k') end", '0'),

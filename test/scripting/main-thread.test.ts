@@ -1,4 +1,7 @@
-/* When a script moves to the thread, by a clock that only the script advances, and what a hand-over costs there. */
+/*
+ * Tests when a script moves to the worker thread, using a clock that only the script advances, and the cost of handoffs
+ * between the threads.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { MessageChannel } from 'node:worker_threads'
@@ -23,16 +26,16 @@ function msUntilMove(script: string, settings = {}, hasTooManyEffects = false): 
   return Math.floor(scripting.long!.elapsedMs / 50) * 50
 }
 
-test('a script that keeps calling stays for 3 s in the main thread of a node that is alone', () => {
+test('on a standalone node, a script that keeps calling commands stays on the main thread for 3 s', () => {
   assert.equal(msUntilMove(CALLS), 3000)
 })
 
-test('a script that stops calling stays only as long as its calls have earned', () => {
+test('a script that stops calling commands stays only for the time credited for its earlier calls', () => {
   assert.equal(msUntilMove("redis.call('incr', 'n') while true do end"), 100)
   assert.equal(msUntilMove("for i = 1, 2000 do redis.call('incr', 'n') end while true do end"), 300)
 })
 
-test('calls put off neither -BUSY nor the rollback of a script that has written too much', () => {
+test('command calls postpone neither -BUSY nor the rollback of a script that has written too much', () => {
   assert.equal(msUntilMove(CALLS, { 'busy-reply-threshold': '200' }), 200)
   assert.equal(msUntilMove(CALLS, {}, true), 100)
 })

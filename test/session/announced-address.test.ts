@@ -1,5 +1,5 @@
 /*
- * The address under which clients are told to reach a node.
+ * Tests the node address that is announced to clients.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -22,7 +22,7 @@ test('nodes on the same machine that listen on all addresses are announced with 
   assert.equal(announcedTo('[fd00::1]:7000', '10.0.0.1', ALL_IPV4 | ALL_IPV6), 'fd00::1')
 })
 
-test("a node is announced with its own address if the client's address does not lead to it", () => {
+test('a node is announced with its own address if it is not reachable at the address the client used', () => {
   assert.equal(
     announcedTo('127.0.0.1:7000', '10.0.0.2', 0),
     '10.0.0.2',

@@ -1,4 +1,7 @@
-/* The keys that clients have cached, at the node and in the SDK: the oldest go first, and use alone takes no memory. */
+/*
+ * Tests client-side caching state on the node and in the SDK: the oldest keys are evicted first, and repeated access
+ * does not grow memory.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { NearCache } from '../../src/client/near-cache.ts'

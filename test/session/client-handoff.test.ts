@@ -1,5 +1,5 @@
 /*
- * A leaving node notifies clients of another node, if they have requested that.
+ * Tests that a leaving node redirects clients to another node if they have opted in to notifications.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -55,7 +55,7 @@ test('no client is sent to a node that is leaving, not ready or unreachable, or 
   assert.equal(world.node.handoff.waitingCount(), 0, 'and nobody is waited for')
 })
 
-test('a client of another machine is not sent to a loopback address', () => {
+test('a remote client is not sent to a loopback address', () => {
   const world = meshWorld(member('b', { host: '127.0.0.1' }))
   const [near, far] = [modern(world), modern(world)]
   far.connection.localAddress = '10.0.0.1:7000'
@@ -75,7 +75,7 @@ test('a client that requests host names gets one, and a client that requests no 
   assert.match(free.read(), / _$/)
 })
 
-test('nodes of the same data centre are preferred', () => {
+test('nodes in the same data center are preferred', () => {
   const world = new World()
   const [far, near] = [member('b', { roles: ['dc-east'] }), member('c', { roles: ['dc-west'] })]
   world.node.mesh = meshOf([member('a', { roles: ['dc-west'] }), far, near], [])
@@ -101,7 +101,7 @@ test('the node waits until these clients have left or are idle, but at most thre
   assert.equal(handoff.waitingCount(), 0)
 })
 
-test('a client that requests notifications while the node leaves gets one at once; one that subscribed, turned them off or sent RESET gets none', () => {
+test('a client that opts in while the node leaves is notified immediately; one that subscribed, opted out or sent RESET is not', () => {
   const world = meshWorld(member('b'))
   const [listener, calm, fresh] = [modern(world), modern(world), modern(world)]
   for (const client of [listener, calm, fresh]) client.request(`${ENABLE} internal-ip`)

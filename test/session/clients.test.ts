@@ -130,7 +130,7 @@ test('CLIENT LIST filters by type and by id', () => {
   assert.equal(client.request('CLIENT LIST FOO'), '-ERR syntax error')
 })
 
-test('CLIENT KILL closes connections by address or by filters, and removes them from the list at once', () => {
+test('CLIENT KILL closes connections by address or filter, and removes them from the list immediately', () => {
   const world = new World()
   const [client, a, b] = [world.client(), world.client(), world.client()]
   a.requestAll('SUBSCRIBE x', 'SSUBSCRIBE y')
@@ -257,7 +257,7 @@ test('a MONITOR entry is always one line', () => {
   assert.equal(monitorLine(3, 'lua', Args.from('GET', 'a'), 1000.5), '1.000500 [3 lua] "GET" "a"')
 })
 
-test('arguments with secrets are recognised for each command', () => {
+test('secret arguments are recognized for each command', () => {
   const secrets = (...words: string[]) => {
     const args = Args.from(...words)
     return words.filter((_, i) => isSecretArgument(args, i)).join(' ')

@@ -24,7 +24,7 @@ function levelsOf(text: string, ...keys: string[]): string {
   return `${session.readLevel} ${session.writeLevel}`
 }
 
-test("the first matching pattern counts, and the node's configuration supplies levels that it omits", () => {
+test("the first matching pattern wins, and the node's configuration supplies any levels it omits", () => {
   const text = 'user:1:* READ all, user:* WRITE all READ quorum, cache:* WRITE one'
   assert.equal(levelsOf(text, 'user:1:name'), 'all quorum')
   assert.equal(levelsOf(text, 'user:2:name'), 'quorum all')

@@ -1,6 +1,7 @@
 /*
- * Conversation: sessions without sockets whose requests run through the real dispatch and executor, with the commands
- * for connections, transactions, messages and strings. The connection of each session records its output.
+ * Test harness for sessions without sockets. Requests run through the real dispatcher and executor, with the
+ * connection, transaction, Pub/Sub and string commands registered. Each session has a fake connection that records its
+ * output.
  */
 
 import { Args, ReplyWriter, SlabPool } from '../../resp/index.ts'
@@ -99,7 +100,7 @@ export class FakeConnection implements SessionConnection {
   }
 }
 
-/** One client: its requests, and the output since the last call. */
+/** A test client that sends requests and reads its session's output. */
 export class Client {
   readonly session: Session
   readonly connection: FakeConnection
@@ -111,21 +112,21 @@ export class Client {
     this.session = new Session(id, new ReplyWriter(new SlabPool(0)), this.connection, world.nowMs)
   }
 
-  /** Sends a request (words split at spaces, or given one by one); returns all output to this client. */
+  /** Sends a request, given as a space-separated line or as separate arguments. Returns the client's unread output. */
   request(line: string | Buffer, ...words: (string | Buffer)[]): string {
     const parts = words.length === 0 && typeof line === 'string' ? line.split(' ') : [line, ...words]
     this.#world.request(this.session, Args.from(...parts))
     return this.read()
   }
 
-  /** Sends several requests, one after the other; returns the last reply. */
+  /** Sends the requests in order and returns the last reply. */
   requestAll(...lines: string[]): string {
     let last = ''
     for (const line of lines) last = this.request(line)
     return last
   }
 
-  /** The output to this client since the last call, with line ends as spaces. */
+  /** Returns the output since the last call, with each CRLF replaced by a space. */
   read(): string {
     const text = this.session.writer.detach().toString('latin1').trimEnd().replaceAll('\r\n', ' ')
     this.session.writer.reset(false)

@@ -5,7 +5,7 @@ import { History, POINT_MS, POINTS_MAX } from '../../src/session/history.ts'
 import { Statistics } from '../../src/session/statistics.ts'
 import type { Keyspace } from '../../src/store/keyspace.ts'
 
-/** `pass` lets the point with this number begin, and counts so many hits in it. */
+/** `pass` advances to the given data point and records the given number of hits in it. */
 function recorded() {
   const stats = { hits: 0, misses: 0, evicted: 0 }
   const space = { stats, totalKeyCount: () => 0, usedBytes: () => 0 } as unknown as Keyspace

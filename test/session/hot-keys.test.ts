@@ -11,7 +11,7 @@ function watched(opsPerSecond: number): HotKeys {
   return hotKeys
 }
 
-test('a thousand samples a second find the share of a key, also in a fixed order of commands', () => {
+test("1,000 samples per second estimate a key's share of traffic, even with a periodic command pattern", () => {
   const hotKeys = watched(100_000)
   let samples = 0
   for (let call = 0; call < 500_000; call++) {
@@ -34,7 +34,7 @@ test('above the limit the colder half of the keys is dropped', () => {
   assert.deepEqual([all[0]!.key, all[0]!.slowMsPerSecond], ['slow', 50])
 })
 
-test('the sampling ends when nobody looks', () => {
+test('sampling stops when the results are no longer polled', () => {
   const hotKeys = watched(0)
   hotKeys.add(useOf('old'), 0)
   hotKeys.onCycle(10_000, 0)

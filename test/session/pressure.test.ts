@@ -1,5 +1,5 @@
-// Background work gives way to clients when the event loop is late, never stops completely, and soon has its full
-// time again.
+// Tests that background work yields to clients when the event loop lags, never stops completely, and soon regains its
+// full budget.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -25,7 +25,7 @@ test('background work gets its full budget from the first cycle on if the event 
   assert.deepEqual([pressure.of(1000), pressure.isHigh, pressure.counters.lateCycles], [1000, false, 0])
 })
 
-test('the later the event loop is, the smaller is the budget for background work, but never zero', () => {
+test('the background budget shrinks as event loop lag grows, but never to zero', () => {
   const pressure = new Pressure()
   const shares = [6, 10, 50, 90, 9000].map((lagMs) => {
     late(pressure, lagMs)

@@ -21,7 +21,7 @@ test('a message reaches the channel and every matching pattern, and PUBLISH retu
   assert.equal(publisher.request('PUBLISH other hi'), ':0')
 })
 
-test('messages of the node itself reach only subscriptions that name its channels, not the pattern *', () => {
+test('messages published by the node itself reach only subscriptions that name its channels, not the pattern *', () => {
   const world = new World()
   const [named, chosen, any] = [world.client(), world.client(), world.client()]
   named.request('SUBSCRIBE __system.a')

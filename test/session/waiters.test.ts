@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ListRows } from '../commands/list-rows.ts'
 
-test('a blocked client waits until its timeout, and without one for ever', () => {
+test('a blocked client waits until its timeout, or forever if it has none', () => {
   const rows = new ListRows()
   const startMs = rows.space.nowMs
   rows.run('c2> BLPOP l 0.25')

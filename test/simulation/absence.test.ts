@@ -93,7 +93,7 @@ test('a node frozen for five minutes gets all missed writes from hints within tw
   })
 })
 
-test('a killed node that restarts empty joins at once, however long evict-timeout is', () => {
+test('a killed node that restarts empty joins immediately, regardless of evict-timeout', () => {
   const mesh = new DataMesh({
     ...{ seed: 3, size: 3, replicationFactor: 3, areDatagramsBlocked: false },
     directivesOf: () => ({ 'evict-timeout': '600000' }),

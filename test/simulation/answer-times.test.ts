@@ -1,6 +1,6 @@
 /*
- * The measured time of requests: it lasts from request to reply, and includes the quorum, the forward to the primary
- * of the key, and the wait for a new primary.
+ * Tests response time measurement, which runs from request to reply and includes the quorum wait, forwarding to the
+ * primary, and any wait for a new primary.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -1,6 +1,6 @@
 /*
- * Writes of several keys on three simulated nodes, with faults at chosen frames. After every event the bank watch checks what
- * each owner would show.
+ * Tests multi-key writes on three simulated nodes, with faults injected at chosen frames. After every event, the bank
+ * invariant is checked against the state that each owner would expose.
  */
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
@@ -26,7 +26,7 @@ class Scene {
   readonly accounts: Accounts
   readonly history: Operation[] = []
   readonly slot: number
-  /** Decides about each frame that a node is about to handle. */
+  /** Decides whether to drop a frame that a node is about to handle. */
   isDropped: (verb: number, arrival: Arrival) => boolean = () => false
   readonly #random = new Prng(1)
 
@@ -95,7 +95,10 @@ class Scene {
     this.isDropped = () => false
   }
 
-  /** Another node takes over from one that is cut off, and writes. Then the network heals. Returns a broken promise. */
+  /**
+   * Another node takes over from a partitioned one and writes, then the network heals. Returns the violated guarantee,
+   * if any.
+   */
   failOver(old: DataNode): string | undefined {
     const { mesh } = this
     const next = () => mesh.up.find((node) => node !== old && node.mesh.roles.roles[this.slot] === SERVING)
@@ -119,7 +122,7 @@ function transferWhileCutOff(scene: Scene): string | undefined {
 for (const placement of ['spread', 'together']) {
   const isTogether = placement === 'together'
 
-  test(`with the links of the primary cut at every frame, no owner shows half of a transfer: ${placement}`, (t) => {
+  test(`no owner exposes a partial transfer, at whichever frame the primary's links are cut: ${placement}`, (t) => {
     const scene = new Scene(t, isTogether)
     let framesBeforeCut = 0
     for (let wasCut = true; wasCut; framesBeforeCut++) {
@@ -141,7 +144,7 @@ for (const placement of ['spread', 'together']) {
     assert.ok(scene.mesh.up.some(({ mesh }) => mesh.atomic.tails.counters.adopted > 0))
   })
 
-  test(`a deposed primary rolls back a transfer that its successor never heard of: ${placement}`, (t) => {
+  test(`a deposed primary rolls back a transfer that its successor never received: ${placement}`, (t) => {
     const scene = new Scene(t, isTogether)
     const { tails } = scene.primary.mesh.atomic
     assert.equal(transferWhileCutOff(scene), undefined)
@@ -150,7 +153,7 @@ for (const placement of ['spread', 'together']) {
   })
 }
 
-test('beyond the limit of uncommitted keys half of a transfer can last, and both checks of the bank notice', (t) => {
+test('over the uncommitted key limit a partial transfer can persist, and both bank checks detect it', (t) => {
   const scene = new Scene(t)
   const { tails } = scene.primary.mesh.atomic
   tails.limits.keysMax = 2
@@ -159,7 +162,7 @@ test('beyond the limit of uncommitted keys half of a transfer can last, and both
   assert.deepEqual([tails.counters.givenUp, tails.keyCount], [1, 0])
 })
 
-test('the bank notices a confirmed transfer that is lost, and a refused one that was made', (t) => {
+test('the bank checker detects a lost acknowledged transfer and an applied refused one', (t) => {
   const scene = new Scene(t)
   const { accounts, primary } = scene
   const [before] = scene.request(primary, [accounts.audit])
@@ -170,7 +173,7 @@ test('the bank notices a confirmed transfer that is lost, and a refused one that
   assert.match(violationIn([{ ...transfer, outcome: 'failed' }, after!])!, /was refused, and made/)
 })
 
-test('writes are still confirmed when a tail is too long for a frame, or too many batches wait', (t) => {
+test('writes still commit when a tail is too large for a frame or too many batches are pending', (t) => {
   const scene = new Scene(t)
   const { primary, replicas } = scene
   const { tails } = primary.mesh.atomic
@@ -222,7 +225,7 @@ function isMarkedBatch(verb: number, { end, fields, start }: Arrival): boolean {
   return verb === verbs.effects.number && end - start > (fields[4] as number)
 }
 
-test('writes of one key open no tail, and no batch of a healthy mesh waits', (t) => {
+test('single-key writes open no tail, and no batch waits in a healthy mesh', (t) => {
   const scene = new Scene(t)
   let marked = 0
   scene.isDropped = (verb, arrival) => {
@@ -249,7 +252,7 @@ test('writes of one key open no tail, and no batch of a healthy mesh waits', (t)
     assert.deepEqual([mesh.atomic.incoming.counters.waited, mesh.atomic.tails.byScope.size], [0, 0])
 })
 
-test('an EXEC that waits in vain for slot recovery ends its transaction', (t) => {
+test('an EXEC that times out waiting for slot recovery ends its transaction', (t) => {
   const scene = new Scene(t)
   const { accounts, primary } = scene
   scene.isDropped = (verb) => verb === verbs.digests.number
@@ -275,11 +278,11 @@ test('malformed frames about tails change nothing', (t) => {
   assert.deepEqual([[...outcomes], scene.mesh.faults, scene.mesh.slotsThatDiffer()], [['failed'], [], []])
 })
 
-test('an importing replica takes a tail even after a later claim, because the claimant may wait for its copy', (t) => {
+test('an importing replica accepts a tail even after a later claim, because the claimant may be waiting for its copy', (t) => {
   const scene = new Scene(t)
   const { primary, slot } = scene
   const { atomic, replication } = scene.replicas[0]!.mesh
-  // No claimant exists in this scene, so the primary must not hear of the higher term.
+  // This scenario has no claimant, so the primary must not see the higher term.
   scene.isDropped = (verb, arrival) => isMarkedBatch(verb, arrival) || verb === verbs.stalePrimaries.number
   scene.transfer(primary, 's0', 's1', 20)
   replication.claims.learn(slot, replication.claims.termOf(slot) + 1)
@@ -308,7 +311,7 @@ function importLateTail(scene: Scene): { old: DataNode; claimant: DataNode; impo
   keyState.look(0, key, 0, key.length)
   writeKeyState(old.node.space, keyState, 0, key, 0, key.length, frame)
   old.mesh.atomic.attach(frame)
-  // As for a new owner that has queried the others before the claimant served.
+  // Simulates a new owner that queried the others before the claimant started serving.
   const { recovery } = importer.mesh.replication
   recovery.isImporting = () => true
   importer.mesh.replica.onTransfer(frame.copy(), importer.mesh.clock.wallMs())
@@ -317,7 +320,7 @@ function importLateTail(scene: Scene): { old: DataNode; claimant: DataNode; impo
 }
 
 for (const placement of ['spread', 'together']) {
-  test(`a tail that arrives after a claim costs no confirmed value, also if the claimant dies: ${placement}`, (t) => {
+  test(`a tail that arrives after a claim loses no committed value, even if the claimant dies: ${placement}`, (t) => {
     const scene = new Scene(t, placement === 'together')
     const { accounts, mesh } = scene
     const { claimant, importer } = importLateTail(scene)

@@ -1,4 +1,4 @@
-// What one request can do to a mesh: it gets an error, and all nodes go on.
+// Tests that one bad request cannot take down a mesh: it gets an error, and all nodes keep running.
 
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
@@ -31,7 +31,7 @@ function reportsOf(mesh: DataMesh): unknown[] {
   return reports
 }
 
-test('an exception in a forwarded command or in the scratch store costs one error', (t) => {
+test('an exception in a forwarded command or in the scratch store fails only that request', (t) => {
   const mesh = threeNodes(SPREAD)
   const reports = reportsOf(mesh)
   const [key, other] = [keyAt(mesh, 1), keyAt(mesh, 2)]
@@ -50,7 +50,7 @@ test('an exception in a forwarded command or in the scratch store costs one erro
   assert.equal(reports.length, 3)
 })
 
-test('so does an exception in a request that has waited: for its slot, for the end of a pause, or for an element', (t) => {
+test('an exception after waiting for a slot, a pause or an element fails only that request', (t) => {
   const mesh = threeNodes(SPREAD)
   const reports = reportsOf(mesh)
   const key = keyAt(mesh, 1)
@@ -60,7 +60,7 @@ test('so does an exception in a request that has waited: for its slot, for the e
   const { roles, routing } = primary.mesh
   const route = routing.router.route.bind(routing.router)
   const routed = t.mock.method(routing.router, 'route')
-  // The first request is the greeting of the client.
+  // The first request is the client's handshake.
   routed.mock.mockImplementationOnce((...words) => {
     roles.demote(slotOf(Buffer.from(key), 0, key.length))
     return route(...words)
@@ -87,7 +87,10 @@ test('a failed assertion in a forwarded command still stops the node', (t) => {
   assert.deepEqual(reports, [])
 })
 
-/** Each node that runs the command on the key `k` is killed before a reply has left it. Returns the reply, and how many nodes have ended. */
+/**
+ * Kills each node that runs the command on key `k` before it can reply. Returns the reply and the number of nodes
+ * killed.
+ */
 function sendDeadly(t: TestContext, mesh: DataMesh, request: string, deathsMax = Infinity): [string, number] {
   const owners = mesh.up[0]!.mesh.roles.ownersOf(slotOf(Buffer.from('k'), 0, 1))
   const coordinator = mesh.nodes.findIndex((node) => node!.mesh.settings.id === owners.at(-1))
@@ -106,18 +109,18 @@ function sendDeadly(t: TestContext, mesh: DataMesh, request: string, deathsMax =
   return [replyOf(client.history[0]!), deaths]
 }
 
-test('a plain read outlives its primary', (t) => {
+test('a plain read survives the crash of its primary', (t) => {
   const mesh = threeNodes()
   send(mesh, 0, 'SET k v')
   assert.deepEqual(sendDeadly(t, mesh, 'GET k', 1), ['v', 1])
 })
 
 for (const request of ['EVAL_RO return(1) 1 k', 'SORT_RO k', 'SUNION k {k}2'])
-  test(`a read that can cost much ends no second node: ${request}`, (t) => {
+  test(`a potentially expensive read does not crash a second node: ${request}`, (t) => {
     assert.deepEqual(sendDeadly(t, threeNodes(), request), ['-TIMEOUT', 1])
   })
 
-test('a read that has failed over gets no long reply, also as a part of a split request', (t) => {
+test('a read that has failed over gets no large reply, even as part of a split request', (t) => {
   const mesh = threeNodes(SPREAD)
   send(mesh, 0, 'SETRANGE k 1000000 v')
   const other = [0, 1, 2].map((number) => keyAt(mesh, number)).join(' ')

@@ -1,12 +1,11 @@
 /*
- * Bank accounts: the keys of one simulated bank, the requests that move money between them, and the sums that must never
- * change.
+ * The keys of one simulated bank, the requests that move money between them, and the invariants on their sums.
  *
- *   s0 ... s3   balances as strings; a script deletes one that is 0     sum 0
- *   h0, h1      balances as hash fields                                 sum 0, together with t0
- *   l0 ... l2   coins that move between lists                           COINS
- *   p0, p1      a purse that is renamed                                 exactly one exists
- *   g0, g1, x0  ledgers, two lists and a stream: each transfer between balances adds `id/from/to/amount` to one
+ *   s0 ... s3   balances as strings; the script deletes zero balances   sum 0
+ *   h0, h1      balances as hash fields                                 sum 0, including t0
+ *   l0 ... l2   coins that move between lists                           sum COINS
+ *   p0, p1      a purse that is renamed back and forth                  exactly one exists
+ *   g0, g1, x0  ledgers (two lists, one stream); each balance transfer appends `id/from/to/amount` to one of them
  */
 import { createHash } from 'node:crypto'
 import type { Reply } from '../support/reply.ts'
@@ -20,7 +19,7 @@ const PURSES = ['p0', 'p1']
 const LEDGERS = ['g0', 'g1', 'x0']
 const COINS = 4
 
-/** Accounts in the order in which they are read, and their sum. MGET reads the first two rows. */
+/** Account groups in read order, with their expected sums. MGET reads only the first two groups. */
 const SUMS: readonly (readonly [accounts: readonly string[], sum: number])[] = [
   [STRINGS, 0],
   [PURSES, 1],
@@ -115,7 +114,7 @@ export class Accounts {
       pickTwo(accounts, draw).map((name) => this.prefix + name)
     if (kind < 0.15) return ['LMOVE', ...twoKeysOf(LISTS), 'LEFT', 'RIGHT']
     if (kind < 0.25) return transactionOf([`RENAME ${twoKeysOf(PURSES).join(' ')}`])
-    // A write to one key, which builds on a transfer and must not outlive it.
+    // A single-key write that depends on an earlier transfer, so it must not survive a rollback of that transfer.
     if (kind < 0.35) return ['INCRBY', this.prefix + pick(STRINGS, draw), '0']
     return this.transfer(...pickTwo(pick([STRINGS, MIXED], draw), draw), draw)
   }
@@ -134,12 +133,12 @@ export class Accounts {
   }
 }
 
-/** The line that this request adds to a ledger. */
+/** Returns the line that the request appends to a ledger, if any. */
 export function ledgerLineOf(request: Request): string | undefined {
   return /\d+\/\w+\/\w+\/\d+/.exec(request.slice(-2).join(' '))?.[0]
 }
 
-/** The lines of all ledgers, if these are the replies to an audit. */
+/** Returns the lines of all ledgers, or undefined if the replies are not from an audit. */
 export function ledgerIn(replies: readonly Reply[]): string[] | undefined {
   if (replies.length <= ACCOUNTS.length) return undefined
   return replies.slice(ACCOUNTS.length).flatMap(({ value }) => (value as Reply[]).map(lastTextOf))
@@ -149,7 +148,7 @@ function lastTextOf({ value }: Reply): string {
   return typeof value === 'string' ? value : lastTextOf(value.at(-1)!)
 }
 
-/** What is wrong with the replies to one read. */
+/** Checks the replies to one read. Returns a description of the first violated invariant, if any. */
 export function defectIn(replies: readonly Reply[]): string | undefined {
   const balances = new Map(
     replies.slice(0, ACCOUNTS.length).map(({ value }, at) => [ACCOUNTS[at]!, Number(value)]),

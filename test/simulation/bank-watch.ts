@@ -1,6 +1,6 @@
 /*
- * Bank watch: after every event of a simulated world, reads the accounts in the store of each node that would show them to a
- * client: the primary, and replicas that would answer a READONLY client themselves.
+ * Checks the bank invariants after every simulation event. Reads the accounts directly from the store of each node that
+ * could serve them: the primary, and any replica that would serve a READONLY client locally.
  */
 import { Args } from '../../resp/index.ts'
 import { Call } from '../../src/commands/call.ts'
@@ -14,7 +14,7 @@ import type { DataNode } from './data-node.ts'
 
 const session = ownSession()
 
-/** Runs reads on the store of a node, past its router. */
+/** Runs read commands directly on a node's store, bypassing the router. */
 export function readStore({ node }: DataNode, commands: readonly Args[]): Reply[] {
   const table = commandTableOf(node.executor.call)
   const call = new Call(node.state, node.space, node.effects, session, table.rows[0]!, table)
@@ -30,7 +30,7 @@ export function readStore({ node }: DataNode, commands: readonly Args[]): Reply[
 }
 
 export class BankWatch {
-  /** The first wrong sum that a node would have shown. */
+  /** The first invariant violation that a client could have observed. */
   violation: string | undefined
   readonly checks = { primary: 0, replica: 0 }
   readonly #mesh: DataMesh

@@ -8,7 +8,7 @@ import { story } from './data-report.ts'
 const SEEDS = firstSeeds(sized(2, 12))
 
 seeded(
-  'under every trouble the sum never changes, no confirmed transfer is lost, and no owner shows half',
+  'under all faults the total is constant, no acknowledged transfer is lost, and no owner exposes a partial transfer',
   SEEDS,
   (seed) => {
     const report = runBank({ seed })

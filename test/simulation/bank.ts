@@ -1,8 +1,9 @@
 /*
- * Bank: a workload of the data simulator. Clients move money between keys by MULTI and by scripts, under all troubles.
+ * Bank workload for the data simulator. Clients transfer money between keys with MULTI and scripts, under all fault
+ * types.
  *
- * No reader and no owner may ever see a wrong sum. An audit at QUORUM must list every transfer that was confirmed, or listed
- * by another such audit, before it began, and none that was refused.
+ * No reader or owner may ever see a wrong total. A QUORUM audit must list every transfer that was acknowledged, or
+ * listed by another QUORUM audit, before it began. It must not list any refused transfer.
  */
 import type { Reply } from '../support/reply.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
@@ -19,14 +20,14 @@ import type { Request, Workload } from './workload.ts'
 
 const SETUP_SALT = -11
 const SMALL_FRAMES_SHARE = 0.5
-/** Undefined: a selection of the usual troubles. */
+/** `undefined` selects a random subset of the default faults. */
 const MIXES = [undefined, undefined, CHANGES, HELD_UP, LOST_FRAMES]
 
 export interface BankOptions {
   readonly isTogether: boolean
-  /** The placement changes during the run. The keys of one branch lie in several slots, so it is closed while the mesh is spread. */
+  /** Switch placement during the run. One branch spans several slots, so it is unavailable in sharded mode. */
   readonly switches?: boolean
-  /** Repair sends one key in a frame, as it does with large values. */
+  /** Makes repair send one key per frame, as it does for large values. */
   readonly hasSmallFrames: boolean
 }
 
@@ -67,7 +68,8 @@ export class Bank implements Workload {
     this.branches = ['bank:north:', isTogether ? 'south:' : '{south}:'].map((prefix) => new Accounts(prefix))
     this.firstRequests = [...LOAD_SCRIPTS, ...this.branches.map(({ opening }) => opening)]
     this.lastRequests = this.branches.map(({ audit }) => audit)
-    // A spread mesh would run a single command over several slots in steps. It refuses a transaction.
+    // In sharded mode a cross-slot command would run non-atomically. Wrap it in a transaction, which is refused
+    // instead.
     const whole = (request: Request): Request =>
       !switches || !request[1]!.startsWith('south:')
         ? request
@@ -95,7 +97,10 @@ export class Bank implements Workload {
     mesh.up.forEach(shrinkFrames)
   }
 
-  /** The last audit needs one primary. An order that was given at a node that is cut off may come later, so it is repeated. */
+  /**
+   * The final audit needs single-primary mode. A switch requested on a partitioned node may take effect late, so keep
+   * retrying.
+   */
   onTroublesOver(mesh: DataMesh): void {
     if (!this.#options.switches) return
     for (const { placing } of mesh.up.map((node) => node.mesh))
@@ -118,9 +123,9 @@ function shrinkFrames({ mesh: { replication } }: DataNode): void {
   replication.contents.limits.frameBytes = 1
 }
 
-/** The first broken promise in the history of one set of accounts, which ends with an audit. */
+/** Returns the first violation in the history of one set of accounts. The history must end with an audit. */
 export function violationIn(history: readonly Operation[]): string | undefined {
-  /** By ledger line: since when a client knows that the transfer was made. */
+  /** Maps a ledger line to the earliest time at which a client knew that the transfer had been applied. */
   const knownMs = new Map<string, number>()
   const refused = new Set<string>()
   for (const operation of history) {

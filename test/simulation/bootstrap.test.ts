@@ -1,5 +1,6 @@
 /*
- * How operators can end up with two histories, and what prevents or reports it: empty disks, a second mesh, `forget` during a split.
+ * Tests the operator actions that can cause divergent histories, and the safeguards that prevent or report them: empty
+ * disks, a second mesh, and `forget` during a partition.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -38,7 +39,7 @@ function forgetAwaited(mesh: DataMesh, number: number): void {
     mesh.nodes[number]!.mesh.management.forgetEverywhere(id, () => {})
 }
 
-test('two empty disks of three bootstrap no mesh, and name the missing seed', () => {
+test('two of three nodes with empty disks do not bootstrap a mesh, and report the missing seed', () => {
   const scene = startTwoEmpty({})
   assert.match(scene.at(0).call('SET lock B NX'), /^-/)
   assert.match(status(scene.mesh, 0).summary, /is waiting for the seeds 10\.0\.0\.3:16379/)
@@ -50,7 +51,7 @@ test('two empty disks of three bootstrap no mesh, and name the missing seed', ()
   assert.equal(scene.at(0).call('GET lock'), '"A"')
 })
 
-test('a second mesh stops when a disk names its nodes, and dissolve says which decision is left', () => {
+test('a second mesh stops when a disk lists its nodes, and dissolve reports the remaining operator decision', () => {
   const scene = startTwoEmpty({ 'bootstrap-expect': '2' })
   const { mesh } = scene
   assert.equal(scene.at(0).call('SET lock B NX'), '+OK')
@@ -110,7 +111,7 @@ test('a forgotten node that was only cut off is reported when it returns, and on
   assert.deepEqual(warningsOf(mesh, 0, 'keys').join().match(RETURN), ['n0'])
 })
 
-test('only the latest forgotten nodes are watched', () => {
+test('only the most recently forgotten nodes are tracked', () => {
   const ids = Array.from({ length: FORGOTTEN_MAX + 1 }, (_, number) => `id${number}`)
   const watched: string[] = []
   const forgotten = new ForgottenNodes({

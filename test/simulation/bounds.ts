@@ -1,14 +1,14 @@
 /*
- * Bounds: checks of one key that hold for every order of its operations.
+ * Per-key invariants that hold for every possible ordering of the key's operations.
  *
- * Each check covers one promise - confirmed increments count, confirmed members stay, removed values do not come back
- * - and names the operation that breaks it. They also work for histories that are too long or have too many unknown
- * outcomes for a search.
+ * Each check covers one guarantee (acknowledged increments count, acknowledged set members persist, deleted values do
+ * not reappear) and describes the violation it finds. Unlike the linearizability search, these checks cope with long
+ * histories and many unknown outcomes.
  */
 import type { Reply } from '../support/reply.ts'
 import type { Operation } from './history.ts'
 
-/** A broken promise in one sentence; undefined if it was kept. */
+/** Describes a violated guarantee, or is undefined if the guarantee held. */
 export type Violation = string | undefined
 
 function amountOf({ words }: Operation): number {
@@ -20,7 +20,7 @@ function numberOf(reply: Reply | undefined): number {
   return reply === undefined || reply.type === 'nil' || reply.type === 'null' ? 0 : Number(reply.value)
 }
 
-/** A read includes all increments confirmed before it, and none that were never requested. Amounts are positive. */
+/** A read includes all increments acknowledged before it, and none that were never sent. Assumes positive amounts. */
 export function counterBounds(history: readonly Operation[]): Violation {
   for (const seen of history) {
     if (seen.outcome !== 'done' || !seen.isOrdered) continue
@@ -38,7 +38,7 @@ export function counterBounds(history: readonly Operation[]): Violation {
   return undefined
 }
 
-/** No later read returns less than an earlier one. Amounts are positive. */
+/** A later read never returns less than an earlier one. Assumes positive amounts. */
 export function counterNeverFalls(history: readonly Operation[]): Violation {
   const seen = history.filter(({ isOrdered, outcome }) => isOrdered && outcome === 'done')
   for (const before of seen) {
@@ -51,7 +51,7 @@ export function counterNeverFalls(history: readonly Operation[]): Violation {
   return undefined
 }
 
-/** A member whose addition was confirmed exists until it may have been removed, and the reverse. */
+/** After an acknowledged SADD a member is present unless an SREM may have followed, and vice versa. */
 export function setKeepsMembers(history: readonly Operation[]): Violation {
   for (const read of history) {
     if (read.outcome !== 'done' || !read.isOrdered || read.words[0] !== 'SMEMBERS') continue
@@ -93,8 +93,8 @@ function missing(
 }
 
 /**
- * By value: when its last SET ended. Values are unique, but a client may resend a SET. A SET with an unknown outcome
- * ends at its fence, as far as later writes are concerned, and without a fence it never ends.
+ * Maps each value to the time its last SET completed. Values are unique, but a client may resend a SET. For ordering
+ * against later writes, a SET with an unknown outcome completes when it is fenced, or never if it is not.
  */
 function writeEndsOf(history: readonly Operation[]): Map<string, number> {
   const endsMs = new Map<string, number>()
@@ -105,7 +105,7 @@ function writeEndsOf(history: readonly Operation[]): Map<string, number> {
   return endsMs
 }
 
-/** No value is read after a removal that began after the value was written. */
+/** A value is never read after a completed DEL that began after the value was written. */
 export function nothingComesBack(history: readonly Operation[]): Violation {
   const removals = history.filter(({ outcome, words }) => words[0] === 'DEL' && outcome === 'done')
   const endsMs = writeEndsOf(history)
@@ -121,9 +121,7 @@ export function nothingComesBack(history: readonly Operation[]): Violation {
   return undefined
 }
 
-/**
- * No read misses an earlier write, or a value that an earlier read returned. Values are unique and not removed.
- */
+/** No read misses a write that was acknowledged before the read began. Assumes unique values and no deletes. */
 export function readsAreCurrent(history: readonly Operation[]): Violation {
   const writes = history.filter(({ outcome, words }) => words[0] === 'SET' && outcome === 'done')
   const endsMs = writeEndsOf(history)
@@ -142,7 +140,7 @@ export function readsAreCurrent(history: readonly Operation[]): Violation {
   return undefined
 }
 
-/** The checks for each type of key, by the first letter of its name. */
+/** The checks for each key type, indexed by the first letter of the key. */
 export const BOUNDS: Readonly<Record<string, readonly ((history: readonly Operation[]) => Violation)[]>> = {
   r: [readsAreCurrent],
   d: [nothingComesBack],

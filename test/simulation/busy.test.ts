@@ -16,5 +16,5 @@ function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
   }
 }
 
-seeded('while nodes are busy for seconds all promises are kept', SEEDS, runWith(['busy']))
-seeded('so they are when others die and links break meanwhile', SEEDS, runWith(HELD_UP))
+seeded('all guarantees hold while nodes are busy for seconds', SEEDS, runWith(['busy']))
+seeded('all guarantees hold with busy nodes, crashes and link failures combined', SEEDS, runWith(HELD_UP))

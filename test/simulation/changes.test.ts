@@ -15,5 +15,5 @@ function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
   }
 }
 
-seeded('while nodes join and leave all promises are kept', [1, 2, 3], runWith(['join', 'leave']))
-seeded('so they are when others die and links break meanwhile', [1, 2, 3, 4], runWith(CHANGES))
+seeded('all guarantees hold while nodes join and leave', [1, 2, 3], runWith(['join', 'leave']))
+seeded('all guarantees hold with membership changes, crashes and link failures combined', [1, 2, 3, 4], runWith(CHANGES))

@@ -1,5 +1,5 @@
 /*
- * Tests of the checks themselves: each must accept one history and reject another.
+ * Tests the history checkers themselves: each must accept a valid history and reject an invalid one.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -21,7 +21,7 @@ const bulk = (value: string): Reply => ({ type: 'bulk', value })
 const integer = (value: number): Reply => ({ type: 'integer', value: String(value) })
 const array = (...values: string[]): Reply => ({ type: 'array', value: values.map(bulk) })
 
-/** An operation of `line` within this time; without a reply its outcome is unknown. */
+/** Builds an operation that runs `line` during the given interval. Without `reply`, its outcome is unknown. */
 function did(fromMs: number, toMs: number, line: string, reply?: Reply): Operation {
   const words = line.split(' ')
   return {
@@ -84,7 +84,7 @@ test('a counter: every increment returns the sum of all increments up to it', ()
   assert.equal(resultOf(...two, open, did(20, 30, 'GET c', bulk('103'))), 'impossible')
 })
 
-test('SET NX of an existing key writes nothing, and so does HSETNX of an existing field', () => {
+test('SET NX on an existing key and HSETNX on an existing field write nothing', () => {
   const first = did(0, 10, 'SET d a NX', OK)
   assert.equal(
     resultOf(first, did(20, 30, 'SET d b NX', NIL), did(40, 50, 'GET d', bulk('a'))),
@@ -141,7 +141,7 @@ test('a value with an expiry may disappear early, but never comes back', () => {
   assert.equal(resultOf(write, ...back), 'impossible')
 })
 
-test('counter bounds: at least all confirmed increments, and at most all requested ones', () => {
+test('counter bounds: at least all acknowledged increments, and at most all requested ones', () => {
   const done = did(0, 10, 'INCR c', integer(1))
   const open = did(0, 0, 'INCR c')
   assert.equal(counterBounds([done, open, did(20, 30, 'GET c', bulk('2'))]), undefined)
@@ -183,7 +183,7 @@ test('a value written before a removal does not come back after it', () => {
   assert.match(nothingComesBack([write, remove, did(40, 50, 'GET d', bulk('a'))])!, /a is back/)
 })
 
-test('errors without effect count as refusals, -TIMEOUT as unknown, any other error as a defect', () => {
+test('errors without effect count as refusals, -TIMEOUT as unknown, and any other error as a bug', () => {
   const error = (value: string): Reply => ({ type: 'error', value })
   const write = did(0, 0, 'SET r a')
   conclude(write, error('NOREPLICAS Not enough good replicas to write.'), 5)

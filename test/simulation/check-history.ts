@@ -1,6 +1,5 @@
 /*
- * Check history: all checks of a history, key by key: the bounds for its type, and the search for an order that explains
- * every reply.
+ * Checks a history key by key, using the invariants for the key's type and a linearizability search.
  */
 import { BOUNDS } from './bounds.ts'
 import { byKey, lineOf, type Operation } from './history.ts'
@@ -8,9 +7,9 @@ import { judge } from './linearizability.ts'
 import { KINDS } from './models.ts'
 
 export interface CheckResult {
-  /** Broken promises, one sentence each. */
+  /** One message per violated guarantee. */
   readonly violations: readonly string[]
-  /** Keys for which the search was stopped. */
+  /** Keys for which the search hit its step limit. */
   readonly undecided: readonly string[]
 }
 
@@ -19,7 +18,7 @@ export function checkHistory(history: readonly Operation[]): CheckResult {
   const undecided: string[] = []
   for (const [key, all] of byKey(history)) {
     const model = KINDS[key[0]!]
-    // There is no promise for keys whose commands have no model here.
+    // Keys without a model are not checked.
     if (model === undefined) continue
     const broken = BOUNDS[key[0]!]!.map((bound) => bound(all)).filter((one) => one !== undefined)
     for (const violation of broken) violations.push(`${key}: ${violation}`)

@@ -1,5 +1,5 @@
 /*
- * Client scene: a calm simulated mesh with the default placement, and clients on another machine that send one request at a time.
+ * Test fixture: a stable simulated mesh with the default placement, and remote clients that send one request at a time.
  */
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'

@@ -1,6 +1,6 @@
 /*
- * Clock rules: for each rule of docs/inside/clocks.md, a change to a node that switches it off. With any of them a seed of the data
- * simulator must fail (rule-seeds.ts): `npm run sim -- data --kinds clock,kill --without RULE`.
+ * Mutations that each disable one rule of docs/inside/clocks.md on a node. Every mutation must make some seed of the
+ * data simulator fail (rule-seeds.ts): `npm run sim -- data --kinds clock,kill --without RULE`.
  */
 import { wallMsOf } from '../../src/store/hybrid-logical-clock.ts'
 import type { DataNode } from './data-node.ts'
@@ -14,7 +14,7 @@ export const CLOCK_RULES = {
     replay.applyRead = (nowMs) =>
       wallMsOf(replay.version) > nowMs + 120_000 && mesh.isReady ? 'broken' : applyRead(nowMs)
   },
-  /** Every owner removes keys by its own clock. */
+  /** Every owner expires keys according to its own clock. */
   'replicas-expire-by-primary'({ node }) {
     node.space.expiryClock = null
   },

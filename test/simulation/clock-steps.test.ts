@@ -1,6 +1,6 @@
 /*
- * Whole nodes whose wall clocks step (docs/inside/clocks.md). Unless a test says otherwise, the mesh has three nodes and
- * `placement auto`, as users get it.
+ * Tests wall clock steps on full nodes (docs/inside/clocks.md). Unless a test says otherwise, the mesh has three nodes
+ * and the default `placement auto`.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -54,7 +54,7 @@ function keyCounts(mesh: DataMesh): number[] {
   return mesh.up.map(({ node }) => node.space.totalKeyCount())
 }
 
-test('writes go on after the clock of the primary was an hour ahead for one second', () => {
+test("writes continue after the primary's clock was an hour ahead for one second", () => {
   const mesh = meshOf()
   const [primary] = ownersOf(mesh, 'k')
   setClocks(mesh, [primary], HOUR_MS)
@@ -65,7 +65,7 @@ test('writes go on after the clock of the primary was an hour ahead for one seco
   assert.equal(during, 'OK')
 })
 
-test('writes go on after all clocks were an hour ahead and are set right', () => {
+test('writes continue after all clocks were an hour ahead and are corrected', () => {
   const mesh = meshOf()
   setClocks(mesh, NODES, HOUR_MS)
   assertWritable(mesh)
@@ -73,7 +73,7 @@ test('writes go on after all clocks were an hour ahead and are set right', () =>
   assertWritable(mesh)
 })
 
-test('nodes that have written with clocks an hour ahead load their disks and serve with right clocks', () => {
+test('nodes that wrote with clocks an hour ahead load their disks and serve with corrected clocks', () => {
   const mesh = meshOf(DISK)
   setClocks(mesh, NODES, HOUR_MS)
   restart(mesh, NODES)
@@ -87,7 +87,7 @@ test('nodes that have written with clocks an hour ahead load their disks and ser
   assertWritable(mesh)
 })
 
-test('a node that started two hours ahead and was set right joins again after a restart', () => {
+test('a node that started two hours ahead rejoins after a clock correction and a restart', () => {
   const mesh = meshOf({ 'mesh-secret': 'a secret that seals the gossip' })
   mesh.crash(2, false)
   setClocks(mesh, [2], 2 * HOUR_MS)
@@ -115,7 +115,7 @@ test('a node that the mesh has removed joins again with a clock that is a year b
   assertWritable(mesh)
 })
 
-test('a mesh that is started in 1970 or in 2200 works, also after its clocks are set right', () => {
+test('a mesh started in 1970 or 2200 works before and after its clocks are corrected', () => {
   for (const offsetMs of [-50 * YEAR_MS, 175 * YEAR_MS]) {
     const mesh = meshOf(DISK)
     setClocks(mesh, NODES, offsetMs)
@@ -177,7 +177,7 @@ test('a replica whose clock is a year behind frees expired keys with its primary
   assert.deepEqual(keyCounts(mesh), [0, 0, 0])
 })
 
-test('repair and the purge of tombstones go on while versions are a year ahead of all clocks', () => {
+test('repair and tombstone purging continue while versions are a year ahead of all clocks', () => {
   const mesh = meshOf({ ...DISK, 'tombstones-min-age': '60', 'hints-max-age': '30' })
   setClocks(mesh, NODES, YEAR_MS)
   restart(mesh, NODES)
@@ -197,7 +197,7 @@ test('repair and the purge of tombstones go on while versions are a year ahead o
   assert.ok(mesh.world.runUntil(arePurged, 240_000, 1000), 'the tombstones are purged')
 })
 
-test('flushes, swaps, users and CONFIG SET keep their order whatever the clock of the node that is asked', () => {
+test("flushes, swaps, user changes and CONFIG SET stay ordered regardless of the coordinator's clock", () => {
   const mesh = meshOf()
   const [, ahead, behind] = ownersOf(mesh, 'k')
   setClocks(mesh, [ahead], YEAR_MS)
@@ -217,7 +217,7 @@ test('flushes, swaps, users and CONFIG SET keep their order whatever the clock o
   }
 })
 
-test('a skewed clock shows in the log, the health status and the metric, and no longer when it is right again', () => {
+test('clock skew shows in the log, the health status and the metric, and clears once corrected', () => {
   const lines: string[] = []
   const mesh = meshOf({}, lines)
   const overview = (): { state: string; summary: string } => {
@@ -273,7 +273,7 @@ for (const [name, first, request, reply] of [
   })
 }
 
-test('a restart brings in an edited ACL file after a node has started with a clock a year ahead', () => {
+test('a restart applies an edited ACL file after a node has started with a clock a year ahead', () => {
   for (const restarted of [[1], NODES]) {
     const directives = { ...DISK, user: 'app on >old +ping' }
     const mesh = meshOf(directives)

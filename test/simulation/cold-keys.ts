@@ -1,6 +1,6 @@
 /*
- * Cold keys: a workload in which a key is written once, and perhaps changed or removed. A hot key hides a loss, because the next write heals it.
- * An audit reads all keys of one hash tag at once.
+ * A workload that writes each key once and may later update or delete it. Hot keys would hide data loss, because the
+ * next write repairs it. An audit reads all keys of one hash tag in a single command.
  */
 import { SENT_BYTES_MAX } from '../../src/store/effects/effect-log.ts'
 import type { Reply } from '../support/reply.ts'
@@ -15,14 +15,14 @@ export type Kind = 'set' | 'change' | 'delete' | 'transaction' | 'count' | 'rena
 const AT_RISK_MS = 1000
 const CHANGED = 'changed'
 const TAGS = ['{a}', '{b}', '{c}', '{d}', '{e}', '{f}']
-/** The two names of each large value. */
+/** The pair of keys between which each large value is renamed. */
 const LARGE = Array.from({ length: 6 }, (_, at) => [`here${at}`, `there${at * at}`])
 
 interface Life {
   readonly key: string
   readonly kind: Kind
   readonly write: Request
-  /** It takes effect only if the key exists. */
+  /** A conditional update that takes effect only if the key exists. */
   change?: Request
   removal?: Request
 }
@@ -35,7 +35,7 @@ export class ColdKeys implements Workload {
   readonly #kinds: Kind[] = ['set', 'set', 'count', 'delete', 'audit']
   readonly #lives = new Map(TAGS.map((tag) => [tag, [] as Life[]]))
   readonly #isEverysec: boolean
-  /** The latest keys, whose writes may still be under way. */
+  /** Keys not yet updated, newest last. The writes of the newest may still be in flight. */
   readonly #unchanged: Life[] = []
   #mesh: DataMesh | undefined
 
@@ -152,7 +152,7 @@ export class ColdKeys implements Workload {
     }
   }
 
-  /** With `everysec`, the second before a power loss may be lost. */
+  /** Whether the write must be durable. With `everysec`, writes in the last second before a power loss may be lost. */
   #isPromised({ invokedMs, outcome, returnedMs }: Operation): boolean {
     const isNear = (lossMs: number): boolean => lossMs >= invokedMs && lossMs - returnedMs <= AT_RISK_MS
     return outcome === 'done' && !(this.#isEverysec && this.#mesh!.powerLossesMs.some(isNear))

@@ -1,5 +1,5 @@
 /*
- * CONFIG SET against the configuration of the nodes across restarts, and what the disks keep of secrets.
+ * Tests the precedence between CONFIG SET and node configuration across restarts, and how secrets are stored on disk.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -34,7 +34,7 @@ function isOnAnyDisk({ mesh }: DiskScene, text: string): boolean {
 }
 
 for (const appendonly of ['yes', 'no']) {
-  test(`a rolling restart brings in a changed value over an older CONFIG SET, with appendonly ${appendonly}`, () => {
+  test(`a rolling restart with a changed value overrides an older CONFIG SET, with appendonly ${appendonly}`, () => {
     const directives: Directives = {
       appendonly,
       timeout: '100',
@@ -83,7 +83,7 @@ test('nodes that got the new configuration before any other node follow when one
   assert.equal(connect(scene.mesh, edges.nodes[0]!).call('CONFIG GET timeout'), '["timeout", "300"]')
 })
 
-test('a CONFIG SET outlasts a change at another node to the value that this node had before it', () => {
+test('a CONFIG SET survives when another node is reconfigured to the value that this node had before it', () => {
   const directives: Directives = { timeout: '100' }
   const scene = new DiskScene({ directives })
   directives.timeout = '300'
@@ -94,7 +94,7 @@ test('a CONFIG SET outlasts a change at another node to the value that this node
   assert.equal(valuesOf(scene, 'timeout'), '300 200 200')
 })
 
-test('doctor warns of an overridden password, and a restart of all nodes with a new one ends the old one', () => {
+test('doctor warns of an overridden password, and restarting all nodes with a new one revokes the old one', () => {
   for (const rules of [[], ['ACL SETUSER default -flushall']]) {
     const directives: Directives = { ...MESH_SECRET, requirepass: 'the-first-password' }
     const scene = new DiskScene({ directives })
@@ -140,7 +140,7 @@ test('no secret directive reaches a disk in plain text, and the values survive a
   assert.equal(isOnAnyDisk(scene, 'top-secret'), false)
 })
 
-test('a mesh without any key does not store a secret, and says so', () => {
+test('a mesh without an encryption key does not store a secret, and reports that', () => {
   const scene = new DiskScene()
   scene.call('CONFIG SET http-token a-top-secret-token timeout 50')
   assert.equal(isOnAnyDisk(scene, 'top-secret'), false)
@@ -154,7 +154,7 @@ test('a mesh without any key does not store a secret, and says so', () => {
   assert.match(scene.lines.join(), /a secret set by CONFIG SET cannot be restored/)
 })
 
-test('plain secrets in the files of 0.1.0 load, and a snapshot removes them', (t) => {
+test('plaintext secrets in 0.1.0 files load, and a snapshot removes them', (t) => {
   const scene = new DiskScene({ directives: { ...MESH_SECRET, requirepass: 'configured' } })
   // As 0.1.0 wrote it: the value in plain text, and no records.
   const encode = t.mock.method(StoredSecrets.prototype, 'encode', (entry: unknown) => entry)

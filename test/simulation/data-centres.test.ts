@@ -1,5 +1,5 @@
 /*
- * Nodes of two data centres: fewer heartbeats and probes are sent to the other data centre than within the own one.
+ * Tests that nodes send fewer heartbeats and probes to a remote data center than within their own.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -7,7 +7,7 @@ import { DataMesh } from './data-mesh.ts'
 
 const MINUTES = 5
 
-test('a node sends three heartbeats to its own data centre for each one to another', () => {
+test('a node sends three heartbeats within its data center for each one to a remote data center', () => {
   const mesh = new DataMesh({
     ...{ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false },
     directivesOf: (number) => ({ roles: number === 2 ? 'dc-west' : 'dc-east' }),

@@ -1,8 +1,8 @@
 /*
- * Data client: one client of a simulated mesh. It has a session at one node, with its consistency levels, sends
- * requests with pauses, and changes to another node if its own fails.
+ * A client of a simulated mesh. It connects to one node, sets its consistency levels, sends requests with think time
+ * between them, and reconnects to a random node when the connection fails.
  *
- * It only records its requests, the replies and their times. The operations are chosen by the caller.
+ * The caller chooses the operations. The client only records requests, replies and their timestamps.
  */
 import type { Address } from '../../gossip/index.ts'
 import type { Wire } from '../../src/transport/wires.ts'
@@ -16,20 +16,20 @@ export interface ClientOptions {
   readonly name: string
   readonly addresses: readonly Address[]
   readonly readLevel: 'one' | 'quorum' | 'all'
-  /** The client sends READONLY, so that replicas may answer its reads. */
+  /** Send READONLY, so that replicas may serve the client's reads. */
   readonly isReadonly?: boolean
-  /** The client connects anew after each reply, as PHP does. So it also finds a node that has just restarted. */
+  /** Reconnect after every reply, as PHP clients do. Such a client also reaches nodes that have just restarted. */
   readonly reconnects?: boolean
   /**
-   * The client sends its unanswered requests again on its next connection, each as a new operation. `ioredis` does so
-   * whenever a connection ends, and has no timeout. `redis-py` also gives up a connection after a short timeout.
+   * Resend pending requests after reconnecting, recording each as a new operation. `ioredis` does this whenever a
+   * connection closes, and has no request timeout. `redis-py` also drops the connection after a short timeout.
    */
   readonly resendsLike?: 'ioredis' | 'redis-py' | undefined
   readonly thinkMsMin: number
   readonly thinkMsMax: number
-  /** The number of requests sent at once; by default mostly one, and sometimes a few. */
+  /** Pipeline depth. The default is usually one request, occasionally a few. */
   readonly pipeline?: number
-  /** Returns the words of the next request; the second one is the key. For a transaction see `transactionOf`. */
+  /** Returns the next command and its arguments, with the key at index 1. For transactions see `transactionOf`. */
   next(draw: () => number): readonly string[]
 }
 
@@ -53,7 +53,7 @@ const RECONNECT_MS = 60
 const PIPELINE_SHARE = 0.15
 const PIPELINE_MAX = 4
 
-/** A transaction as one request: each word is a whole command. Its reply is that of EXEC. */
+/** Represents a transaction as one request whose elements are complete commands. Its reply is the EXEC reply. */
 export function transactionOf(commands: readonly string[]): string[] {
   return ['MULTI', ...commands, 'EXEC']
 }
@@ -77,7 +77,7 @@ export class DataClient {
   #isGreeted = false
   #waiting: Operation[] = []
   #toResend: (readonly string[])[] = []
-  /** For each outstanding reply: is it the last one of its request? */
+  /** For each outstanding reply, whether it is the last one of its request. */
   #areLast: boolean[] = []
   #serial = 0
 
@@ -91,7 +91,7 @@ export class DataClient {
     this.#after(this.#thinkMs(), () => this.#connect())
   }
 
-  /** True if no more requests are sent, and all have a reply or were given up. */
+  /** True once the client has stopped and every request has completed or been abandoned. */
   get isDone(): boolean {
     return this.isStopped && this.#waiting.length === 0
   }
@@ -123,7 +123,7 @@ export class DataClient {
       onDrain() {},
       onClosed: (end) => {
         if (!isCurrent()) return
-        // The connections of a process that has died are reset.
+        // A crashed process resets its connections, so only an orderly close fences the pending writes.
         if (end === 'closed') for (const operation of this.#waiting) operation.fencedMs = this.#world.nowMs
         this.#giveUp()
       },
@@ -144,7 +144,7 @@ export class DataClient {
     return Buffer.concat(commands.map((words) => encodeRequest(words)))
   }
 
-  /** Requests without a reply keep an unknown outcome. */
+  /** Drops the connection and schedules a new one. Pending requests keep an unknown outcome. */
   #giveUp(): void {
     this.#serial++
     this.#wire?.close()
@@ -190,7 +190,7 @@ export class DataClient {
   }
 
   #request(): void {
-    // Requests of a connection that has ended are sent on the next one, once its consistency levels are set.
+    // Requests left over from a closed connection are sent on the next one, once its consistency levels are set.
     if (this.isStopped || !this.#isGreeted || this.#wire === undefined || this.#waiting.length > 0) return
     const { resendsLike } = this.#options
     const batch = this.#toResend.length > 0 ? this.#toResend.splice(0) : this.#nextRequests()

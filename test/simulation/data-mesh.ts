@@ -1,8 +1,8 @@
 /*
- * Data mesh: a mesh of whole nodes in one simulated world, with faults: kill, power loss, freeze, restart.
+ * A simulated mesh of full nodes, with fault injection: kill, power loss, freeze and restart.
  *
- * Unlike a real node it sees all nodes at once. So it can check whether all nodes agree, and whether every confirmed
- * write is still at enough owners.
+ * It has a global view that no real node has, so it can check that all nodes agree and that every acknowledged write is
+ * still stored on enough owners.
  */
 
 import { splitAddress } from '../../gossip/index.ts'
@@ -19,28 +19,28 @@ import { BUS_PORT, DataNode } from './data-node.ts'
 import type { Deployment } from './deployments.ts'
 import { keysWithDifferentValues } from './value-oracle.ts'
 
-/** The interval of the check whether a leaving node is gone. */
+/** How often to check whether a leaving node has stopped. */
 const LOOK_MS = 250
 const SHUTDOWN_MS = 20_000
 const DISK_SALT = -14
 
-/** With one of this many seeds, requests and replies of a few bytes already count as long. */
+/** Every Nth seed uses tiny flow-control limits, so that even requests and replies of a few bytes count as large. */
 const TIGHT_FLOW_EVERY = 4
 
 export interface DataMeshOptions {
   readonly seed: number
   readonly size: number
   readonly replicationFactor: number
-  /** A firewall that allows only streams. */
+  /** Simulates a firewall that allows TCP but blocks UDP. */
   readonly areDatagramsBlocked: boolean
   /** By default each node has its name as `id`, and all nodes as seeds. */
   readonly deployment?: Deployment | undefined
-  /** The seeds of a node without a deployment; by default the first nodes. */
+  /** A node's seed addresses when there is no deployment. Defaults to the initial nodes. */
   readonly seedsOf?: (number: number) => readonly string[]
-  /** A node that joins is no seed itself. */
+  /** Nodes added later use only the initial nodes as seeds, and do not list themselves. */
   readonly hasSameSeeds?: boolean | undefined
   readonly onLine?: ((node: string, line: string) => void) | undefined
-  /** The directives of each node. All others have the defaults of the product. */
+  /** Per-node directives. Anything not set keeps its production default. */
   readonly directivesOf?: ((number: number) => Readonly<Record<string, string>>) | undefined
   readonly tracer?: TracerPort
   readonly clockRateSpread?: number | undefined
@@ -55,25 +55,25 @@ export class DataMesh {
   /** The nodes by number; undefined while one is down. */
   readonly nodes: (DataNode | undefined)[] = []
   readonly addresses: string[]
-  /** By number; used with `appendonly yes`. */
+  /** Indexed by node number. Used with `appendonly yes`. */
   readonly disks: SimulatedDisk[] = []
-  /** The keys that a test has corrupted on purpose, as latin1. Different values of any other key are a fault. */
+  /** Keys (as latin1) that a test corrupted on purpose. Divergent values for any other key are an error. */
   readonly corruptedKeys = new Set<string>()
   readonly powerLossesMs: number[] = []
-  /** A node has ended because of its disk. Without this, that is a fault. */
+  /** Called when a node exits because of a disk failure. If unset, the failure is recorded in `faults`. */
   onDiskFailure: ((number: number, message: string) => void) | undefined
   /** Called for each node that starts from now on. */
   onStart: ((node: DataNode) => void) | undefined
   /** The numbers of nodes that are leaving, and of those that have left. */
   readonly #leaving = new Set<number>()
   readonly #departed = new Set<number>()
-  /** The ids of departed nodes that were cut off or out of time before they had handed over their slots. */
+  /** IDs of departed nodes that were partitioned or timed out before handing over their slots. */
   readonly #abandoning: string[] = []
   readonly #isolated = new Set<string>()
   #movesCount = 0
-  /** An address outside the mesh that is always reachable. */
+  /** An external lease service that is always reachable. */
   readonly #lease: MemoryLease
-  /** Errors thrown by nodes that have stopped since. */
+  /** Errors from nodes that are no longer running, scrub mismatches and unhandled disk failures. */
   readonly #faults: unknown[] = []
 
   constructor(options: DataMeshOptions) {
@@ -90,7 +90,7 @@ export class DataMesh {
     for (let number = 0; number < options.size; number++) this.start(number)
   }
 
-  /** The members, running or not. */
+  /** Number of members, running or not. */
   get size(): number {
     return this.addresses.length - this.#departed.size
   }
@@ -99,12 +99,12 @@ export class DataMesh {
     return this.nodes.filter((node) => node !== undefined)
   }
 
-  /** Errors that nodes have thrown, and alarms of the scrub. */
+  /** Errors thrown by nodes, and mismatches reported by the scrub. */
   get reportedFaults(): unknown[] {
     return [...this.#faults, ...this.up.flatMap(({ faults }) => faults)]
   }
 
-  /** The same, and copies whose values differ under one version. This reads all values. */
+  /** `reportedFaults`, plus keys whose copies have the same version but different values. Reads every value. */
   get faults(): unknown[] {
     const differing = keysWithDifferentValues(this.up).filter((key) => !this.corruptedKeys.has(key))
     return [
@@ -123,13 +123,13 @@ export class DataMesh {
     }
   }
 
-  /** The address at which this node would start again. */
+  /** Returns the address the node will have after a restart. */
   nextAddress(number: number): string {
     if (!this.options.deployment?.changesAddress) return this.addresses[number]!
     return `10.0.${++this.#movesCount}.${number + 1}:${BUS_PORT}`
   }
 
-  /** Cuts the address off from all nodes, also from those that start later, or ends that. */
+  /** Isolates the address from all nodes, including those started later. If `isCut` is false, reconnects it. */
   isolate(address: string, isCut: boolean): void {
     if (isCut) this.#isolated.add(address)
     else this.#isolated.delete(address)
@@ -199,7 +199,7 @@ export class DataMesh {
     return number
   }
 
-  /** The node hands over its slots and leaves for good, or leaves without that when its time is over. */
+  /** Removes the node permanently. It hands over its slots first, unless the timeout expires. */
   leave(number: number, patienceMs: number): void {
     const { members, settings } = this.nodes[number]!.mesh
     const onGone = (): void => {
@@ -210,7 +210,7 @@ export class DataMesh {
     this.terminate(number, onGone, patienceMs)
   }
 
-  /** SIGTERM. `onGone` is called when the process has ended by itself. */
+  /** Simulates SIGTERM. `onExit` is called once the process has exited on its own. */
   terminate(number: number, onGone: () => void, patienceMs = SHUTDOWN_MS): void {
     const node = this.nodes[number]!
     this.#leaving.add(number)
@@ -224,7 +224,7 @@ export class DataMesh {
     look()
   }
 
-  /** The operator sends CLUSTER FORGET for every node that has left for good without a handover. */
+  /** Simulates an operator running CLUSTER FORGET for every node that left permanently without a handover. */
   forgetAbandoning(): void {
     for (const id of this.#abandoning) for (const { node } of this.up) node.state.mesh.forget(id)
   }
@@ -246,7 +246,7 @@ export class DataMesh {
     return this.nodes[number] !== undefined
   }
 
-  /** Running, and not leaving. */
+  /** Whether the node is running and not leaving. */
   stays(number: number): boolean {
     return this.isUp(number) && !this.#leaving.has(number)
   }
@@ -255,10 +255,7 @@ export class DataMesh {
     return this.world.isPaused(this.addresses[number]!)
   }
 
-  /**
-   * How many nodes have lost their data or do not trust it, and have not recovered all of it yet; leaving nodes count
-   * too.
-   */
+  /** Number of nodes that are down, leaving, or still recovering data that they lost or cannot trust. */
   get forgetfulCount(): number {
     let count = 0
     for (const [number, node] of this.nodes.entries()) {
@@ -286,7 +283,7 @@ export class DataMesh {
       if (mesh.placement.fingerprint !== first!.mesh.placement.fingerprint) return false
       if (mesh.placement !== mesh.roles.table || mesh.replication.recovery.pendingCount > 0) return false
     }
-    // Equal placements number their members equally.
+    // Identical placements assign the same member numbers.
     const { primaries } = first!.mesh.roles
     const areServed = up.every(({ mesh }) =>
       servesAs(mesh.roles, primaries, mesh.placement.numberOf(mesh.settings.id)),
@@ -294,14 +291,17 @@ export class DataMesh {
     return areServed && this.overtakenCount === 0
   }
 
-  /** A mesh can be calm while a link waits for its next dial. Then requests at ALL are still refused. */
+  /**
+   * Whether all links are up. A stable mesh may still have a link waiting to reconnect, and then refuses requests at
+   * ALL.
+   */
   get areLinked(): boolean {
     const { up } = this
     return up.every(({ mesh }) => up.every((other) => mesh.peerStatuses.mayHold(other.mesh.settings.id)))
   }
 
   /**
-   * Slots that an owner has promised under a higher term than the primary's: the primary will have to claim them
+   * Number of slots for which an owner has promised a higher term than the primary's, forcing the primary to claim them
    * again.
    */
   get overtakenCount(): number {
@@ -315,7 +315,7 @@ export class DataMesh {
     return count
   }
 
-  /** Slots whose owners have different entries, or tombstones. */
+  /** Returns the slots whose owners differ in their entries or, optionally, their tombstones. */
   slotsThatDiffer(countsTombstones = true): number[] {
     const differing: number[] = []
     const own = new SlotSummary()
@@ -337,7 +337,7 @@ export class DataMesh {
     return differing
   }
 
-  /** Two nodes that both continue although each considers the other dead. */
+  /** Names two nodes that are both up although each has removed the other, if such a pair exists. */
   get rivals(): string | undefined {
     const members = this.up
       .map(({ mesh }) => mesh.membership)
@@ -351,7 +351,7 @@ export class DataMesh {
     return undefined
   }
 
-  /** The state of each node in one word, for readers. */
+  /** Returns a human-readable summary of each node's state. */
   describe(): string {
     const words = this.nodes.map((node, number) => {
       if (node === undefined) return `${nameOf(number)} down`
@@ -372,7 +372,7 @@ function hasBuried(a: Member, b: Member): boolean {
   return (a.life.agreement.state.removals.get(b.self.id)?.birth ?? -1) >= b.self.birth
 }
 
-/** Whether the node sees the same primaries as `others`, and serves the slots of which it is the primary. */
+/** Whether the node sees the `expected` primaries and serves every slot it is the primary of. */
 function servesAs({ primaries, roles }: SlotRoles, expected: Uint16Array, self: number): boolean {
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
     const number = primaries[slot]!

@@ -1,9 +1,9 @@
 /*
- * Data node: one whole node in a simulated world. It consists of the same Node and MeshNode that main builds, with
- * virtual time, seeded random numbers, simulated datagrams and connections.
+ * A full node inside the simulation. It uses the same Node and MeshNode as production, with virtual time, seeded
+ * randomness, and simulated datagrams and connections.
  *
- * An object is one process at one address. A crash drops it with all that is not on its disk; a restart creates a new one with the
- * same name.
+ * Each instance represents one process at one address. A crash discards everything that is not on disk; a restart
+ * creates a new instance with the same name.
  */
 
 import zlib from 'node:zlib'
@@ -40,38 +40,37 @@ export interface DataNodeOptions {
   readonly name: string
   readonly host: string
   readonly replicationFactor: number
-  /** Without them, the directive `seeds` counts, and `resolve` looks up its names. */
+  /** If unset, the `seeds` directive is used and `resolve` looks up its hostnames. */
   readonly seeds?: readonly Address[] | undefined
   readonly resolve?: (name: string) => readonly string[]
-  /** The directives of the node. */
   readonly directives?: Readonly<Record<string, string>> | undefined
-  /** Gets the spans if the directive `tracing` is on. */
+  /** Receives spans when the `tracing` directive is enabled. */
   readonly tracer?: TracerPort | undefined
   readonly lease?: LeasePort | undefined
-  /** Requests and replies of a few bytes count as long ones, so that flow control is always at work. */
+  /** Use tiny limits, so that even requests and replies of a few bytes trigger flow control. */
   readonly isFlowTight?: boolean
   /** Used with `appendonly yes`. */
   readonly disk?: SimulatedDisk
-  /** The node refuses to start with its disk, or ends because of it. Default: a fault. */
+  /** Called when a disk failure stops the node or prevents startup. By default the failure is recorded in `faults`. */
   readonly onDiskFailure?: (failure: DiskFailure) => void
   /** Called before the node loads its disk and starts. */
   readonly onNode?: ((node: DataNode) => void) | undefined
-  /** Receives the lines of its log; by default nothing is logged. */
+  /** Receives log lines. By default they are discarded. */
   readonly onLine?: ((line: string) => void) | undefined
 }
 
 export class DataNode {
-  /** Only clients on its own machine are admitted by a node that has not heard the users of its mesh. */
+  /** Makes clients appear to connect from localhost. Until a node has received the mesh's ACLs, it admits only those. */
   hasLocalClients = false
   readonly name: string
   readonly address: Address
   readonly node: Node
   readonly mesh: MeshNode
   readonly widenFlow: (() => void) | undefined
-  /** The faults that MESH CHAOS would set for its links. */
+  /** Link fault injection, as controlled by MESH CHAOS. */
   readonly chaos: Faults
   readonly connections = new Set<Connection>()
-  /** Errors thrown by handlers, which must never happen. */
+  /** Errors thrown by handlers. Must stay empty. */
   readonly faults: unknown[] = []
   readonly #ports: GossipPorts
   readonly #onDiskFailure: DataNodeOptions['onDiskFailure']
@@ -80,12 +79,12 @@ export class DataNode {
   readonly #args = new Args()
   readonly #scan = new RequestScan()
   #connectionLast = 0
-  /** How long its thread has sent busy notices since the event loop last ran. */
+  /** How long the background thread has been sending busy notices since the event loop last ran. */
   #spokenMs = 0
   /** The content of the busy notices. */
   #plan: BusyPlan = { peers: [], birth: 0, limitMs: 0 }
 
-  /** Starts a process at the address, where none may be running. */
+  /** Starts a process at the address, which must not be in use. */
   constructor(world: SimulatedWorld, wires: SimulatedWires, options: DataNodeOptions) {
     const { host, name } = options
     this.name = name
@@ -170,7 +169,7 @@ export class DataNode {
     else this.#guard(() => this.mesh.disk!.load(start))
   }
 
-  /** The limits are small, so that a few keys take many steps. */
+  /** Uses small limits, so that even a few keys take many disk steps. */
   #openDisk(device: SimulatedDisk): Disk {
     const { monotonicMs, wallMs } = this.#ports
     const after = (delayMs: number, run: () => void): void =>
@@ -190,12 +189,12 @@ export class DataNode {
     return disk
   }
 
-  /** As BGSAVE. */
+  /** Equivalent to BGSAVE. */
   save(): void {
     if (this.node.state.disk?.isLoading === false) this.node.state.disk.save()
   }
 
-  /** As mesh/adapters.ts does. */
+  /** Resolves the seed hostnames and starts the node, mirroring mesh/adapters.ts. */
   #startWithNames(words: readonly string[], resolve: (name: string) => readonly string[]): void {
     const { membership } = this.mesh
     const after = (delayMs: number, run: () => void): void =>
@@ -217,7 +216,7 @@ export class DataNode {
     })
   }
 
-  /** Sends busy notices as busy-thread.ts does when the event loop was blocked for this long. */
+  /** Sends the busy notices that busy-thread.ts would send once the event loop has been blocked for `busyMs`. */
   sayBusy(busyMs: number): void {
     const { birth, limitMs, peers } = this.#plan
     this.#spokenMs = busyMs
@@ -229,7 +228,7 @@ export class DataNode {
     }
   }
 
-  /** Serves a connection of a client as server.ts does. */
+  /** Serves a client connection, mirroring server.ts. */
   #meet(wire: Wire, remote: string): WireEvents {
     const { node } = this
     const nowMs = (): number => this.#ports.wallMs()
@@ -274,7 +273,7 @@ export class DataNode {
   }
 }
 
-/** The directives as flags of the command line. */
+/** Parses the directives as command-line flags. */
 function configOf(directives: Readonly<Record<string, string>>): Config {
   const argv = Object.entries(directives).map(([name, text]) => `--${name}=${text}`)
   const { config, errors } = loadConfig({ argv, environment: {}, readFile: () => '' })
@@ -282,7 +281,7 @@ function configOf(directives: Readonly<Record<string, string>>): Config {
   return config
 }
 
-/** Returns the function that gives the pieces of long replies their usual size again. */
+/** Shrinks the flow-control limits. Returns a function that restores the normal chunk size for large replies. */
 function tightenFlow({ forwards, routing }: MeshNode): () => void {
   const { pieceBytesMax, pieceBytesMin, totalBytes } = forwards.fetcher.limits
   const replies = { replyBytes: 8, answerBytes: 16, longBytes: 4 }

@@ -1,7 +1,6 @@
 /*
- * Data report: the results of a run of the data simulator, as a line for readers and a record for programs. For a
- * failed run it contains what is needed to examine it: the seed, the faults, and the history of each key with an
- * error.
+ * Formats the results of data simulator runs as text and as JSON. The report of a failed run has what is needed to
+ * debug it: the seed, the injected faults and the history of each affected key.
  */
 import type { RunReport } from './data.ts'
 import { lineOf } from './history.ts'
@@ -26,7 +25,7 @@ export function lineOfRun(run: RunReport): string {
   ].join(' ')
 }
 
-/** The errors, the faults, and the whole history of the keys concerned. */
+/** Lists the violations, the injected faults and the full history of the affected keys. */
 export function story(run: RunReport): string {
   const keys = new Set(run.violations.map((violation) => violation.split(':', 1)[0]!))
   const title = `seed ${run.seed}, placement ${run.placement}, appendonly ${run.isPersistent ? 'yes' : 'no'}`
@@ -72,7 +71,7 @@ export function summaryOf(runs: readonly RunReport[], elapsedMs: number): Summar
   }
 }
 
-/** The sum over runs that were divided among processes. */
+/** Merges the summaries of several worker processes. */
 export function mergedSummary(parts: readonly Summary[]): Summary {
   const sum = (pick: (part: Summary) => number): number =>
     parts.reduce((total, part) => total + pick(part), 0)
@@ -91,7 +90,7 @@ export function mergedSummary(parts: readonly Summary[]): Summary {
   }
 }
 
-/** The same as one line for readers. */
+/** Formats a summary as one human-readable line. */
 export function sentenceOf(summary: Summary, first: number): string {
   const { failedSeeds, failedShare, openShare, operations, persistentRuns, runs, spreadRuns } = summary
   const outcome = failedSeeds.length === 0 ? 'all promises kept' : `FAILED: ${failedSeeds.join(' ')}`

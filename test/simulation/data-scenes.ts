@@ -1,6 +1,6 @@
 /*
- * Data scenes: the steps of a scripted test with whole nodes. The script names each fault and each request, so the
- * result does not depend on the seed. SEED=... runs a scene with other latencies.
+ * Helpers for scripted tests on a simulated mesh of full nodes. A test specifies every fault and request, so its result
+ * does not depend on the seed. Set SEED to run it with different latencies.
  */
 import assert from 'node:assert/strict'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
@@ -17,7 +17,7 @@ export const SPREAD = { placement: 'spread' }
 export function runUntil(mesh: DataMesh, what: string, isSo: () => boolean, everyMs = STEP_MS): void {
   if (!mesh.world.runUntil(isSo, LIMIT_MS, everyMs))
     assert.fail(`not within ${LIMIT_MS / 1000} s: ${what}; ${mesh.describe()}`)
-  // Scenes wait for every reply with short steps, which is too often to read all values.
+  // Tests poll for replies at short intervals, which is too often to compare all values each time.
   assert.deepEqual(everyMs < STEP_MS ? mesh.reportedFaults : mesh.faults, [])
 }
 
@@ -25,7 +25,7 @@ export function runUntilCalm(mesh: DataMesh): void {
   runUntil(mesh, 'the mesh is calm', () => mesh.isCalm, 250)
 }
 
-/** A calm mesh of three nodes, each with a copy of every key. */
+/** Creates a stable three-node mesh in which every node has a copy of every key. */
 export function threeNodes(directives: Readonly<Record<string, string>> = {}): DataMesh {
   const mesh = new DataMesh({
     seed: Number(process.env.SEED ?? 1),
@@ -38,7 +38,7 @@ export function threeNodes(directives: Readonly<Record<string, string>> = {}): D
   return mesh
 }
 
-/** Is this node the primary of the key, in its own view? */
+/** Whether the node considers itself the primary of the key. */
 export function isPrimary(mesh: DataMesh, number: number, key: string): boolean {
   const { roles, settings } = mesh.nodes[number]!.mesh
   return roles.primaryId(slotOf(Buffer.from(key), 0, key.length)) === settings.id
@@ -51,12 +51,12 @@ export function keyAt(mesh: DataMesh, number: number): string {
   for (let i = 0; ; i++) if (isPrimary(mesh, number, `k${i}`)) return `k${i}`
 }
 
-/** How many members own slots, in the view of this node. */
+/** Number of members that own slots, as seen by this node. */
 export function ownerCountAt(mesh: DataMesh, number: number): number {
   return mesh.nodes[number]!.mesh.placement.members.length
 }
 
-/** A client of one node that sends a request at QUORUM again and again, without a pause. */
+/** Creates a client that sends the same QUORUM request to one node in a tight loop. */
 export function repeat(mesh: DataMesh, number: number, request: string, times = Infinity): DataClient {
   const history: Operation[] = []
   const client: DataClient = new DataClient(mesh.world, mesh.wires, history, {

@@ -1,7 +1,7 @@
 /*
- * Whole nodes under every fault, drawn from seeds: confirmed writes are kept, removed keys stay removed, all replies
- * fit one order, and after the faults the mesh is calm, serves all keys and has equal owners within a time limit.
- * SEED=... replays a failed run; `npm run sim -- data --from ...` prints the whole history.
+ * Runs full nodes under seeded random faults. Acknowledged writes must survive, deleted keys must stay deleted, and
+ * histories must be linearizable. After the faults, the mesh must stabilize, serve all keys and converge within a time
+ * limit. SEED=... replays a failed run; `npm run sim -- data --from ...` prints the whole history.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -17,11 +17,11 @@ function run(seed: number): void {
   if (report.violations.length > 0) assert.fail(story(report))
 }
 
-test('one seed is one run', () => {
+test('the same seed reproduces the same run', () => {
   const [once, again] = [runData({ seed: 7, chaosMs: 5000 }), runData({ seed: 7, chaosMs: 5000 })]
   assert.equal(once.trace, again.trace)
   assert.deepEqual(once.history, again.history)
   assert.ok(once.operations > 50, `${once.operations} operations`)
 })
 
-seeded('all promises are kept under every trouble', SEEDS_FIXED, run)
+seeded('all guarantees hold under all faults', SEEDS_FIXED, run)

@@ -1,10 +1,10 @@
 /*
- * Data simulator: one run with a mesh of whole nodes, clients that write and read a few keys, faults, the end of all
- * faults, and the checks.
+ * Runs one data simulation: clients read and write a few keys on a mesh of full nodes while faults are injected. Then
+ * the faults are healed and the results are checked.
  *
- *   form -> faults -> heal -> calm again? -> all writes succeed? -> owners equal? -> is every history explained?
+ *   form mesh -> inject faults -> heal -> stable? -> all writes succeed? -> owners converged? -> histories valid?
  *
- * Everything follows from the seed - sizes, faults, requests, latencies - so one number describes a failure.
+ * Sizes, faults, requests and latencies all derive from the seed, so the seed alone reproduces a failure.
  */
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { type ClientOptions, DataClient } from './data-client.ts'
@@ -28,36 +28,36 @@ export interface RunOptions {
   readonly chaosMs?: number
   readonly kinds?: readonly TroubleKind[]
   readonly pace?: Pacing
-  /** A fixed scenario instead of faults drawn from the seed. */
+  /** Runs a fixed scenario instead of random faults. */
   readonly scenario?: Scenario
-  /** The split-brain strategy; by default that of a node. */
+  /** Overrides the default split-brain strategy. */
   readonly strategy?: SimulatedStrategyName
-  /** By default drawn from the seed. */
+  /** Derived from the seed by default. */
   readonly placement?: PlacementMode | undefined
-  /** `appendonly yes`; by default drawn from the seed. */
+  /** Enables `appendonly`. Derived from the seed by default. */
   readonly isPersistent?: boolean | undefined
-  /** Nodes without data, which have clients and faults of their own. */
+  /** Number of edge nodes. They get their own clients and faults. */
   readonly edgeCount?: number
-  /** An operator restarts the nodes of this deployment, instead of faults drawn from the seed. */
+  /** Replaces random faults with a simulated operator who restarts the nodes of this deployment. */
   readonly deployment?: Deployment
   /** See simulated-world.ts. */
   readonly clockRateSpread?: number
   readonly onLine?: (node: string, line: string) => void
-  /** Of all nodes, beside those of the workload. */
+  /** Directives for all nodes, in addition to the workload's. */
   readonly directives?: Readonly<Record<string, string>>
   readonly onNode?: ((node: DataNode) => void) | undefined
-  /** Nodes that join get the seeds of the first ones, as docs/run/nodes.md says. */
+  /** Joining nodes use the same seeds as the initial nodes, as docs/run/nodes.md instructs. */
   readonly hasSameSeeds?: boolean
-  /** Other faults than those drawn from the seed. */
+  /** Replaces the default random fault injector. */
   readonly troublesOf?: (mesh: DataMesh, addClient: AddClient) => Faults
-  /** The rule that is switched off (disk-rules.ts, clock-rules.ts). */
+  /** Name of a rule to disable (disk-rules.ts, clock-rules.ts). */
   readonly without?: string | undefined
 }
 
 export type AddClient = (options: Omit<ClientOptions, 'name'>) => DataClient
 
 interface Faults {
-  /** If it is set, it decides when the faults end, instead of `chaosMs`. */
+  /** If defined, the fault phase lasts until this becomes false, and `chaosMs` is ignored. */
   readonly isBusy?: boolean
   readonly log: readonly string[]
   end(): void
@@ -77,13 +77,13 @@ export interface RunReport {
   readonly equalMs: number
   readonly virtualMs: number
   readonly happenings: number
-  /** How often a node has learnt that another one was removed from the mesh. */
+  /** Member removals observed, summed over all nodes. */
   readonly removals: number
-  /** Reads that the nodes which run at the end have answered as replicas. */
+  /** Reads served under a replica lease, summed over the nodes still running at the end. */
   readonly leaseReads: number
   readonly undecided: readonly string[]
   readonly trace: number
-  /** Broken promises, one sentence each. */
+  /** One message per violated guarantee. */
   readonly violations: readonly string[]
   readonly troubles: readonly string[]
   readonly history: readonly Operation[]
@@ -97,9 +97,9 @@ const CALM_MS = 120_000
 const SCRUB_MS = 60_000
 const EQUAL_MS = 30_000
 const STEP_MS = 250
-/** The share of runs whose network drops all datagrams. */
+/** Fraction of runs in which the network drops all datagrams. */
 const BLOCKED_SHARE = 0.2
-/** One of this many seeds has a mesh secret, and with it the replay protection of gossip. */
+/** Every Nth seed sets a mesh secret, which also enables gossip replay protection. */
 const SEALED_EVERY = 7
 
 export function runData(options: RunOptions, workload: Workload = new SingleKeys()): RunReport {
@@ -134,7 +134,7 @@ class DataRun {
     const directives = strategy && directivesFor(strategy, size)
     const isSealed = seed % SEALED_EVERY === 0 && deployment === undefined && !options.edgeCount
     const directivesOf = () => ({
-      // Seeds are short: the scrub must run during their faults, where a false alarm is a violation.
+      // Runs are short, and the scrub must run during the faults. A false alarm counts as a violation.
       'scrub-interval': '1',
       ...directives,
       ...(isSealed && { 'mesh-secret': 'a secret that seals the gossip' }),
@@ -159,7 +159,7 @@ class DataRun {
     try {
       if (this.#awaits('the mesh forms', FORM_MS, () => this.mesh.isCalm)) this.#chaos()
     } catch (error) {
-      // The report names the seed, and the other seeds still run.
+      // Record it as a violation, so that the report names the seed and the remaining seeds still run.
       this.#addViolation(`the run threw ${describe(error)}`)
     }
     for (const fault of [...this.mesh.faults, ...this.#edges.faults])
@@ -218,7 +218,7 @@ class DataRun {
     return new Operator(this.mesh)
   }
 
-  /** A selection of all faults: each mix tests something else. */
+  /** Picks a random subset of the fault kinds, since each mix exercises different code paths. */
   #kinds(): readonly TroubleKind[] {
     const { rng } = this.#world
     const some = TROUBLES.filter(() => rng.chance(0.5))
@@ -228,12 +228,13 @@ class DataRun {
   #heal(): void {
     const healedMs = this.#world.nowMs
     let calmSinceMs = Number.NaN
-    // Slots may wait for a node that will not return, until the operator says so (docs/run/trouble/clusterdown.md).
+    // Slots may wait for a node that will never return, until an operator runs CLUSTER FORGET
+    // (docs/run/trouble/clusterdown.md).
     this.#world.at(healedMs + CALM_MS / 2, () => {
       if (!this.mesh.isCalm) this.mesh.forgetAbandoning()
     })
     const isCalm = this.#awaits('calm after the troubles', CALM_MS, () => {
-      // The last decisions about membership may still be in flight, so the mesh must stay calm for a while.
+      // Membership decisions may still be in flight, so the mesh must stay stable for a while.
       if (!this.mesh.isCalm || !this.mesh.areLinked || !this.#edges.areCalm) calmSinceMs = Number.NaN
       else if (Number.isNaN(calmSinceMs)) calmSinceMs = this.#world.nowMs
       return this.#world.nowMs - calmSinceMs >= AFTER_MS
@@ -258,13 +259,13 @@ class DataRun {
     }
     this.#equalMs = this.#world.nowMs - startMs
     const nodes = [...this.mesh.up, ...this.#edges.nodes]
-    // In pieces of 16 bytes, one reply after the other, the audits of seven nodes take longer than a client waits.
+    // Fetched one at a time in 16-byte chunks, the audit replies for seven nodes would exceed the client timeout.
     for (const node of nodes) node.widenFlow?.()
     this.#requestAt(nodes, 'reader', this.#workload.lastRequests)
     this.#awaits('a whole pass of the scrub at each node', SCRUB_MS, this.#scrubPassesFromNow())
   }
 
-  /** The pass that is running may have begun during the faults, so the one after it must end too. */
+  /** The current scrub pass may have begun during the faults, so wait for the following one too. */
   #scrubPassesFromNow(): () => boolean {
     const counters = this.mesh.up.map(({ mesh }) => mesh.replication.scrub.counters)
     const before = counters.map(({ passes }) => passes)

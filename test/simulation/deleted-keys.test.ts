@@ -1,5 +1,6 @@
 /*
- * Whole nodes: a node is away while keys end, and the others forget these removals. Then it returns with the old values.
+ * Tests key resurrection on full nodes: a node is away while keys are deleted or expire, the others purge the
+ * tombstones, and the node then returns with the old values.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -35,24 +36,27 @@ function runUntilPurged(mesh: DataMesh, ...numbers: readonly number[]): void {
   assert.ok(mesh.world.runUntil(arePurged, 300_000, 1000), 'the tombstones are purged')
 }
 
-/** No node has room for the tombstone of the key. */
+/** Deletes the key while no node has capacity for its tombstone. */
 function deleteWithoutRoom(mesh: DataMesh, key: string): void {
   for (const { mesh: node } of mesh.up) node.tombstones.limits.countMax = 0
   assert.equal(send(mesh, 0, `DEL ${key}`), '1')
   mesh.world.runFor(1000)
 }
 
-/** A removed node hands over and drops its slots until it is let in again. With much data it does not get far. */
+/**
+ * A removed node hands off and drops its slots until it is readmitted. Simulates a large dataset, where this makes
+ * little progress.
+ */
 function delayHandover(mesh: DataMesh): void {
   mesh.nodes[2]!.mesh.replication.migrating.limits.backoffMsMin = 60_000
 }
 
-/** A write does not ask the other owners, as a read at QUORUM does. */
+/** Unlike a QUORUM read, a write does not query the other owners. */
 function assertGone(mesh: DataMesh, number: number, key: string): void {
   assert.equal(send(mesh, number, `INCR ${key}`), '1')
 }
 
-test('a frozen node that returns after the tombstones are purged brings back no deleted key, and keeps the others', () => {
+test('a frozen node that returns after tombstones are purged resurrects no deleted key and keeps the live ones', () => {
   const mesh = threeNodes({ ...SPREAD, ...SHORT_AGES })
   const key = keyAt(mesh, 2)
   setOld(mesh, key, `{${key}}kept`)
@@ -68,7 +72,7 @@ test('a frozen node that returns after the tombstones are purged brings back no 
 })
 
 for (const [state, directives] of Object.entries({ removed: {}, 'still a member': STAYS_MEMBER })) {
-  test(`tombstones dropped for lack of room bring back no key from an owner that is ${state}`, () => {
+  test(`tombstones dropped at the limit resurrect no key from an owner that is ${state}`, () => {
     // Anti-entropy would find the key as well, but mostly too late.
     const mesh = threeNodes({ ...SPREAD, ...directives, repair: 'no' })
     const key = keyAt(mesh, 2)
@@ -91,7 +95,7 @@ function swapAbsentNodes(mesh: DataMesh, key: string): void {
   runUntil(mesh, 'the key is served', () => send(mesh, 1, `SET {${key}}other 1`) === 'OK')
 }
 
-test('a replica that had no room for a tombstone still knows of the removal when its primary is lost', () => {
+test('a replica that had no capacity for a tombstone still honors the delete when its primary is lost', () => {
   const mesh = threeNodes(STAYS_MEMBER)
   const key = keyAt(mesh, 0)
   setOld(mesh, key)
@@ -101,7 +105,7 @@ test('a replica that had no room for a tombstone still knows of the removal when
   assertGone(mesh, 1, key)
 })
 
-test('a replica that has missed a confirmed write does not take it for deleted, whatever tombstones it drops', () => {
+test('a replica that missed a committed write does not treat it as deleted, whichever tombstones it drops', () => {
   const mesh = threeNodes({ ...STAYS_MEMBER, repair: 'no' })
   const key = keyAt(mesh, 0)
   setOld(mesh, key, `{${key}}deleted`)
@@ -113,7 +117,7 @@ test('a replica that has missed a confirmed write does not take it for deleted, 
   assert.equal(send(mesh, 1, `INCR ${key}`), '101')
 })
 
-test('the value before an expired one stays away, also if every other node has restarted since', () => {
+test('a value overwritten by one that expired is not resurrected, even if every other node has restarted since', () => {
   const mesh = threeNodes(SPREAD)
   const key = keyAt(mesh, 2)
   setOld(mesh, key)
@@ -141,7 +145,7 @@ test('the value before an expired one stays away, also if every other node has r
   assertGone(mesh, 2, key)
 })
 
-test('a returning node hands over no ended key with the slots that it owns no longer', () => {
+test('a returning node hands off no deleted or expired key with the slots it no longer owns', () => {
   const shape = { seed: 1, size: 4, replicationFactor: 3, areDatagramsBlocked: false }
   const mesh = new DataMesh({ ...shape, directivesOf: () => ({ ...SPREAD, ...SHORT_AGES }) })
   runUntilCalm(mesh)

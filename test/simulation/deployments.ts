@@ -1,6 +1,6 @@
 /*
- * Deployments: the ways in which people start a mesh. The directives are read from the documents and
- * examples/deploy, so the simulator tries what operators copy.
+ * The documented ways to deploy a mesh. Directives are read from the docs and examples/deploy, so the simulator tests
+ * the configurations that operators actually copy.
  */
 import assert from 'node:assert/strict'
 import { readText } from '../tidy/source.ts'
@@ -8,13 +8,13 @@ import { readText } from '../tidy/source.ts'
 export interface Deployment {
   readonly name: string
   directivesOf(number: number): Readonly<Record<string, string>>
-  /** The names under which DNS lists this node while it runs. */
+  /** DNS names that resolve to this node while it is running. */
   namesOf(number: number): readonly string[]
-  /** A node that restarts has another address. */
+  /** Whether a node gets a new address when it restarts. */
   readonly changesAddress: boolean
 }
 
-/** The simulated nodes have the addresses that three-machines.md names, from 10.0.0.1 on. */
+/** Simulated nodes use the addresses from three-machines.md, starting at 10.0.0.1. */
 const FIRST_NODE = '10.0.0.1:16379'
 
 function found(file: string, pattern: RegExp): string {

@@ -1,6 +1,6 @@
 /*
- * CONFIG SET in a mesh with the default placement, and what that mesh tells clients that look at the server. Requests go through
- * a replica.
+ * Tests CONFIG SET in a mesh with the default placement, and how that mesh appears to clients that inspect the server.
+ * Requests go through a replica.
  */
 
 import assert from 'node:assert/strict'
@@ -16,7 +16,7 @@ import { runUntil, runUntilCalm } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { status, warningsOf } from './operator.ts'
 
-test('when CONFIG SET replies, all nodes have the directives of the mesh, and only one has those of a node', () => {
+test('when CONFIG SET replies, mesh-wide directives are set on all nodes and node-local ones on only one', () => {
   const { at, primary, replica, valuesOf } = sceneOf()
   const client = at(replica)
   const pairs = 'maxmemory 1gb maxmemory-policy allkeys-lfu hash-max-ziplist-entries 1 lua-time-limit 70'
@@ -43,7 +43,7 @@ test('when CONFIG SET replies, all nodes have the directives of the mesh, and on
   assert.equal(valuesOf('timeout')[primary], '77')
 })
 
-test('nodes that join, restart or return take the value of the mesh, whatever their file says, up to their own cap', () => {
+test('nodes that join, restart or return adopt the mesh-wide value over their config file, up to their own cap', () => {
   const { at, mesh, other, replica, valuesOf } = sceneOf((number) => ({
     'maxmemory-policy': 'volatile-ttl',
     ...(number === 3 && { 'memory-cap': '1mb' }),
@@ -87,7 +87,7 @@ test('without a majority the outcome is unknown at first, and later nothing is c
   assert.deepEqual(new Set([...valuesOf('lfu-log-factor'), ...valuesOf('hz')]), new Set(['10']))
 })
 
-test('CONFIG SET at a node that has just started alone waits until it has founded its mesh', () => {
+test('CONFIG SET on a newly started single node waits until it has bootstrapped its mesh', () => {
   const mesh = new DataMesh({ seed: 1, size: 1, replicationFactor: 3, areDatagramsBlocked: false })
   const client = connect(mesh, mesh.nodes[0]!)
   assert.equal(mesh.nodes[0]!.mesh.catalogs.hasMajority, false)
@@ -96,7 +96,7 @@ test('CONFIG SET at a node that has just started alone waits until it has founde
   assert.deepEqual([client.take(), client.take()], ['+OK', '["timeout", "50"]'])
 })
 
-test('changes at two nodes at once end with one value, and times that contradict each other stop no node', () => {
+test('concurrent changes on two nodes converge, and conflicting timeouts crash no node', () => {
   const { at, mesh, other, replica, valuesOf } = sceneOf()
   const [first, second] = [at(replica), at(other)]
   first.send('CONFIG SET timeout 100 suspect-timeout 4000')
@@ -108,7 +108,7 @@ test('changes at two nodes at once end with one value, and times that contradict
   assert.equal(status(mesh, replica).state, 'ok')
 })
 
-test('the times of membership take effect without a restart', () => {
+test('membership timing changes take effect without a restart', () => {
   const { at, mesh, other, primary, replica } = sceneOf()
   const { members, membership } = mesh.nodes[primary]!.mesh
   const client = at(replica)
@@ -127,11 +127,11 @@ test('the times of membership take effect without a restart', () => {
   runUntil(mesh, 'it is removed', () => members.agreed.size === 2, 1000)
 })
 
-/** The last node is alone in its data centre. */
+/** The last node is alone in its data center. */
 const inTwoDataCentres = (directives: Directives = {}) =>
   sceneOf((number) => ({ roles: number < 2 ? 'dc-a' : 'dc-b', ...directives }))
 
-test('the heartbeats, probes and accepted pause between data centres follow CONFIG SET', () => {
+test('heartbeats, probes and the acceptable pause between data centers follow CONFIG SET', () => {
   const { at, mesh } = inTwoDataCentres()
   const { heartbeats, life } = mesh.nodes[2]!.mesh.membership
   const inAMinute = (): number[] => {
@@ -156,7 +156,7 @@ test('the heartbeats, probes and accepted pause between data centres follow CONF
   assert.equal(heartbeats!.counters.peersSuspected, 2)
 })
 
-test('cross-dc-connections and cross-dc-gossip-percent say how many nodes watch another data centre, and how much it hears', (t) => {
+test('cross-dc-connections and cross-dc-gossip-percent set how many nodes monitor a remote data center and its share of gossip', (t) => {
   const [few, many] = [1, 90].map((number) => {
     const { mesh } = inTwoDataCentres({
       'cross-dc-connections': `${number}`,
@@ -174,7 +174,7 @@ test('cross-dc-connections and cross-dc-gossip-percent say how many nodes watch 
   assert.ok(few!.heard * 2 < many!.heard, `${few!.heard} and ${many!.heard}`)
 })
 
-test('a new password holds at all nodes, and a node joins with its old file or with the rewritten one', () => {
+test('a new password applies on all nodes, and a node can join with its old or its rewritten config file', () => {
   let files: Record<number, Directives> = {}
   const { at, mesh, other, primary, replica } = sceneOf((number) => files[number] ?? { requirepass: 'old' })
   const client = at(replica)
@@ -201,7 +201,7 @@ test('a new password holds at all nodes, and a node joins with its old file or w
   assert.deepEqual([late.call('AUTH new'), late.call('GET a')], ['+OK', '"1"'])
 })
 
-test('doctor names each value that a restart of all nodes would undo, and that restart undoes it', () => {
+test('doctor reports each value that a full restart would revert, and a full restart reverts it', () => {
   const { at, mesh, replica, valuesOf } = sceneOf((number) => (number === 0 ? { timeout: '500' } : {}))
   assert.deepEqual(warningsOf(mesh, replica), [])
   at(replica).call('CONFIG SET timeout 500 maxmemory-policy allkeys-lru maxmemory-samples 5')
@@ -215,7 +215,7 @@ test('doctor names each value that a restart of all nodes would undo, and that r
   assert.deepEqual(valuesOf('timeout'), ['500', '0', '0'])
 })
 
-test('with a disk, doctor names neither the users nor the values of the mesh, because a restart keeps them', () => {
+test('with a disk, doctor reports neither users nor mesh-wide values, because they survive a restart', () => {
   const { at, mesh, replica } = sceneOf(() => ({ appendonly: 'yes' }))
   for (const request of ['CONFIG SET timeout 500 hz 20', 'ACL SETUSER ada on >secret'])
     assert.equal(at(replica).call(request), '+OK')
@@ -223,7 +223,7 @@ test('with a disk, doctor names neither the users nor the values of the mesh, be
   assert.deepEqual(String(warnings).match(/would undo [^:]+/g), ['would undo the change of hz'])
 })
 
-test('an empty mesh that joins another one gives up its own values', () => {
+test('an empty mesh that joins another discards its own values', () => {
   const mesh = new DataMesh({
     seed: 1,
     size: 2,
@@ -245,7 +245,7 @@ test('an empty mesh that joins another one gives up its own values', () => {
     ])
 })
 
-test('a peer can set only valid values of directives of the mesh', () => {
+test('a peer can set only mesh-wide directives, and only to valid values', () => {
   const { mesh, primary, replica } = sceneOf()
   const { pool } = mesh.nodes[replica]!.mesh
   const ports = { peers: pool, handlers: new Verbs(), verb: verbs.directives, isValid: () => true }
@@ -269,7 +269,7 @@ test('a peer can set only valid values of directives of the mesh', () => {
   assert.equal(isTaken('requirepass', 'hunter2'), true)
 })
 
-test('a replica looks like one Redis, unless cluster-enabled is set', () => {
+test('a replica looks like a standalone Redis unless cluster-enabled is set', () => {
   for (const [enabled, mode, flag] of [
     ['no', 'standalone', 0],
     ['yes', 'cluster', 1],

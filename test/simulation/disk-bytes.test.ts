@@ -1,6 +1,6 @@
 /*
- * Every byte of a small log, cut or flipped. A node alone refuses, or serves the state after some whole records. A mesh of three loses
- * nothing.
+ * Truncates or corrupts a small log at every byte. A standalone node either refuses to start or serves a prefix of
+ * complete records. A three-node mesh loses nothing.
  */
 
 import assert from 'node:assert/strict'
@@ -11,7 +11,7 @@ import { withFlippedBit } from '../support/simulated-disk.ts'
 import { runUntil, runUntilCalm } from './data-scenes.ts'
 import { DiskScene } from './disk-scene.ts'
 
-/** Runs the steps, and returns the state before the first one and after each. Then all nodes are without power. */
+/** Runs the steps, then cuts power to all nodes. Returns the initial state and the state after each step. */
 function write(scene: DiskScene): string[] {
   const states = [[], ...STEPS].map((step) => scene.call(...step, AUDIT).at(-1)!)
   scene.runFor(2000)
@@ -19,7 +19,7 @@ function write(scene: DiskScene): string[] {
   return states
 }
 
-test('a node alone refuses a cut or flipped log with a sentence, or serves the state after whole records', (context) => {
+test('a standalone node refuses a truncated or corrupt log with an error message, or serves a prefix of complete records', (context) => {
   const scene = new DiskScene({ size: 1 })
   const { mesh } = scene
   const states = write(scene)
@@ -30,7 +30,7 @@ test('a node alone refuses a cut or flipped log with a sentence, or serves the s
     runUntil(mesh, what, () => scene.failures.length > 0 || mesh.isCalm, 50)
     const outcome = scene.failures.pop() ?? scene.call(AUDIT)[0]!
     if (!states.includes(outcome)) assert.match(outcome, new RegExp(`^${REFUSAL.source}`), what)
-    // A later record says that this one was synced, so no flipped bit loses a write in silence.
+    // A later record marks this one as synced, so a bit flip cannot silently lose a write.
     else if (what.startsWith('flipped')) assert.equal(outcome, states.at(-1), what)
     outcomes.push(outcome)
     scene.losePower()
@@ -41,10 +41,10 @@ test('a node alone refuses a cut or flipped log with a sentence, or serves the s
   )
 })
 
-test('a mesh of three loses nothing when the log of its primary is cut or flipped', (context) => {
+test("a three-node mesh loses nothing when its primary's log is truncated or corrupt", (context) => {
   const scene = new DiskScene()
   const { mesh, primary } = scene
-  // This replica has none of the writes, so only one sound copy is left.
+  // This replica has none of the writes, so only one intact copy remains.
   scene.losePower([scene.replicas[0]!])
   const last = write(scene).at(-1)
   const images = mesh.disks.map(({ image }) => image)
@@ -61,7 +61,7 @@ test('a mesh of three loses nothing when the log of its primary is cut or flippe
   context.diagnostic(`${count} logs`)
 })
 
-test('a node refuses a folder with both manifests damaged, and refills when the folder is moved away', () => {
+test('a node refuses a directory with both manifests corrupt, and resyncs once the directory is moved away', () => {
   const scene = new DiskScene()
   const { mesh, primary } = scene
   const last = write(scene).at(-1)

@@ -1,5 +1,5 @@
 /*
- * Each rule of the disk's design (disk-rules.ts) has a scene that passes with it, and fails without it.
+ * Each persistence rule (disk-rules.ts) has a scenario that passes with the rule and fails without it.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -17,7 +17,10 @@ const numbersOf = ({ primary, replicas }: DiskScene) => ({
   other: replicas[1]!,
 })
 
-/** Only one disk syncs the request, and that disk is lost with the power. So the request must have got no reply. */
+/**
+ * Only one disk syncs the request, and that disk is lost in the power failure, so the request must not have been
+ * acknowledged.
+ */
 function syncedOnce(request: string, via: Role, lost: Role): Scene {
   return (sceneOf) => {
     const scene = sceneOf()
@@ -42,7 +45,10 @@ function syncedOnce(request: string, via: Role, lost: Role): Scene {
   }
 }
 
-/** The primary has half of a transaction that no other node got, and comes back when the others have gone on without it. */
+/**
+ * The primary has half of a transaction that no other node received, and returns after the others have continued
+ * without it.
+ */
 function rolledBack(after: (scene: DiskScene) => void): Scene {
   return (sceneOf) => {
     const scene = sceneOf()
@@ -220,8 +226,8 @@ const SCENES: Readonly<Record<keyof typeof DISK_RULES, Scene>> = {
 }
 
 for (const [rule, scene] of Object.entries(SCENES)) {
-  test(`the scene of the rule ${rule} passes`, () => scene((options) => new DiskScene(options)))
-  test(`without the rule ${rule}, its scene fails`, () =>
+  test(`the scenario for rule ${rule} passes`, () => scene((options) => new DiskScene(options)))
+  test(`the scenario for rule ${rule} fails without the rule`, () =>
     assert.throws(
       () => scene((options) => new DiskScene({ ...options, onNode: switchOff(rule) })),
       /violation: /,

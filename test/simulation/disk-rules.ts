@@ -1,6 +1,6 @@
 /*
- * Disk rules: for each rule of the design (docs/inside/disk.md), a change to a node that switches it off. With any of them its scene
- * in disk-rules.test.ts must fail. So must a random seed (rule-seeds.ts).
+ * Mutations that each disable one durability rule of docs/inside/disk.md on a node. Every mutation must fail its
+ * scenario in disk-rules.test.ts, and also some random seed (rule-seeds.ts).
  */
 import type { Section } from '../../src/disk/operations.ts'
 import { LinkContext } from '../../src/transport/link-context.ts'
@@ -85,7 +85,7 @@ export const DISK_RULES = {
   },
 } satisfies Record<string, (node: DataNode) => void>
 
-/** Also knows the rules of clock-rules.ts and fencing-rules.ts. */
+/** Returns the mutation for a rule from this file, clock-rules.ts or fencing-rules.ts. */
 export function switchOff(rule: string): (node: DataNode) => void {
   const rules: Readonly<Record<string, (node: DataNode) => void>> = {
     ...DISK_RULES,

@@ -1,5 +1,5 @@
 /*
- * Disk scene: a calm simulated mesh with a disk at each node, and the steps of the tests about disks.
+ * Fixture for persistence tests: a stable simulated mesh with a disk on every node.
  */
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { connect, type Directives } from './client-scene.ts'
@@ -16,7 +16,7 @@ export interface DiskSceneOptions {
 export class DiskScene {
   readonly mesh: DataMesh
   readonly lines: string[] = []
-  /** Why nodes have ended, or have refused to start. */
+  /** Error messages of nodes that exited or refused to start. */
   readonly failures: string[] = []
 
   constructor({ directives, onNode, size = 3 }: DiskSceneOptions = {}) {
@@ -50,7 +50,7 @@ export class DiskScene {
     return connect(this.mesh, this.mesh.nodes[number]!)
   }
 
-  /** The replies to these requests, sent one after the other to the primary. */
+  /** Sends the requests to the primary one at a time and returns the replies. */
   call(...requests: (string | string[])[]): string[] {
     const client = this.at(this.primary)
     return requests.map(client.call)
@@ -74,7 +74,7 @@ export class DiskScene {
     for (const number of numbers) this.mesh.start(number)
   }
 
-  /** All nodes lose power, and come back. */
+  /** Power-cycles all nodes and waits for the mesh to stabilize. */
   restart(): void {
     this.losePower()
     this.start()

@@ -1,5 +1,6 @@
 /*
- * Disks in the simulator: what comes back after a power loss, the roll call, and disks that are old, full, slow or broken.
+ * Tests persistence in the simulator: what survives a power loss, cold-start recovery, and stale, full, slow or failing
+ * disks.
  */
 
 import assert from 'node:assert/strict'
@@ -40,7 +41,7 @@ const isError = (reply: string): boolean => reply.startsWith('-')
 
 for (const size of [1, 3])
   for (const savedAfter of [undefined, 10, WRITES.length])
-    test(`a mesh of ${size} brings back keys, settings, users, scripts and functions (writes in the snapshot: ${savedAfter ?? 'none'})`, () => {
+    test(`a mesh of ${size} restores keys, settings, users, scripts and functions (writes in the snapshot: ${savedAfter ?? 'none'})`, () => {
       const scene = new DiskScene({ size })
       const replies = scene.call(...WRITES.slice(0, savedAfter))
       if (savedAfter !== undefined) for (const number of scene.numbers) scene.save(number)
@@ -56,7 +57,7 @@ for (const size of [1, 3])
       }
     })
 
-test('a mesh that was spread comes back spread', () => {
+test('a sharded mesh restarts in sharded mode', () => {
   const scene = new DiskScene()
   assert.deepEqual(scene.call('SET a 1', 'MESH PLACEMENT spread').filter(isError), [])
   runUntil(
@@ -69,7 +70,7 @@ test('a mesh that was spread comes back spread', () => {
   assert.equal(scene.at(1).call('GET a'), '"1"')
 })
 
-test('a running mesh gets its disks node by node', () => {
+test('persistence can be enabled node by node in a running mesh', () => {
   const directives = { appendonly: 'no' }
   const scene = new DiskScene({ directives })
   scene.call('SET a 1')
@@ -113,7 +114,7 @@ test('a primary that has to claim again does not send its long tail once for eac
   const node = mesh.nodes[primary]!.mesh
   const { atomic, recovery } = node.replication
   const flush = node.flush.bind(node)
-  // The second claim leaves before the batch with the adopted tail, so the replicas refuse that.
+  // The second claim is sent before the batch with the adopted tail, so the replicas refuse that batch.
   node.flush = () => {
     if (atomic.tails.counters.adopted === 1) {
       node.flush = flush
@@ -147,7 +148,7 @@ test('a claimant does not pull the long tail of another owner once for each slot
   assert.ok(copies < 5, `the tail was pulled ${copies} times`)
 })
 
-test('while the mesh waits for a machine, requests name it, and forget goes on without it', () => {
+test('while the mesh waits for a machine, errors name it, and forget proceeds without it', () => {
   const scene = new DiskScene()
   scene.call('SET a 1', 'WAIT 2 0')
   const { id, name } = scene.mesh.nodes[2]!.mesh.settings
@@ -161,7 +162,7 @@ test('while the mesh waits for a machine, requests name it, and forget goes on w
   assert.match(scene.at(0).call('INCR a'), /2/)
 })
 
-test('during the roll call, a client with a password learns at once which machine is missing', () => {
+test('during cold-start recovery, a client with a password immediately sees which machine is missing', () => {
   const scene = new DiskScene({ directives: { requirepass: 'secret' } })
   scene.call('AUTH secret', 'ACL SETUSER shop on >basket', 'SET a 1')
   const { name } = scene.mesh.nodes[2]!.mesh.settings
@@ -179,7 +180,7 @@ test('during the roll call, a client with a password learns at once which machin
   assert.ok(scene.mesh.world.nowMs - startMs < 1000)
 })
 
-test('during the roll call, a node with an empty disk also names the missing machine at once', () => {
+test('during cold-start recovery, a node with an empty disk also reports the missing machine immediately', () => {
   const scene = new DiskScene({ directives: { requirepass: 'secret' } })
   scene.call('AUTH secret', 'SET a 1')
   scene.losePower()
@@ -195,7 +196,7 @@ test('during the roll call, a node with an empty disk also names the missing mac
   assert.deepEqual(['AUTH secret', 'GET a'].map(scene.at(0).call), ['+OK', '"1"'])
 })
 
-test('with two empty disks of three the mesh waits for the operator', () => {
+test('with two of three disks empty, the mesh waits for the operator', () => {
   const scene = new DiskScene()
   scene.call('SET a 1', 'WAIT 2 0')
   scene.runFor(2000)
@@ -220,7 +221,7 @@ test('the disk of another node is refused', () => {
   assert.match(scene.at(0).call('SET a 1'), /OK/)
 })
 
-test('the disk of another mesh brings none of its keys into a mesh that runs', () => {
+test('a disk from another mesh adds none of its keys to a running mesh', () => {
   const other = new DiskScene({ size: 4 })
   other.call('SET foreign 1', 'WAIT 2 0')
   const scene = new DiskScene()
@@ -233,7 +234,7 @@ test('the disk of another mesh brings none of its keys into a mesh that runs', (
   assert.deepEqual(scene.call('EXISTS own', 'EXISTS foreign'), [':1', ':0'])
 })
 
-test('damaged files are kept aside, and the node refills from the others', () => {
+test('corrupt files are quarantined, and the node resyncs from its peers', () => {
   const scene = new DiskScene()
   scene.call('SET a first', 'SET b second', 'WAIT 2 0')
   scene.runFor(2000)
@@ -256,12 +257,12 @@ test('while a node loads, requests get LOADING with the progress', () => {
   assert.match(scene.at(0).call('GET a'), /^-LOADING .*\(\d+ %\)/)
 })
 
-test('a node that has loaded for long does not advise to forget the nodes that it has not asked yet', () => {
+test('after a slow load, a node does not suggest forgetting nodes it has not queried yet', () => {
   const scene = new DiskScene()
   const disk = scene.mesh.disks[2]!
   scene.call('SET a 1', 'WAIT 2 0')
   scene.losePower([2])
-  // The load lasts until there is room for the manifest.
+  // Loading lasts until there is disk space for the manifest.
   disk.image = new Map(disk.image).set('manifest.1', Buffer.alloc(0))
   disk.capacityBytes = disk.usedBytes
   scene.start([2])
@@ -272,7 +273,7 @@ test('a node that has loaded for long does not advise to forget the nodes that i
   assert.doesNotMatch(scene.lines.join('\n'), /this node is not serving/)
 })
 
-test('a node that finds no room at its start waits for some', () => {
+test('a node that starts with a full disk waits for free space', () => {
   const scene = new DiskScene({ size: 1 })
   const disk = scene.mesh.disks[0]!
   scene.call('SET a 1')
@@ -287,7 +288,7 @@ test('a node that finds no room at its start waits for some', () => {
   assert.deepEqual(scene.call('GET a'), ['"1"'])
 })
 
-test('a failed sync ends the node, and the others go on', () => {
+test('a failed sync terminates the node, and the others continue', () => {
   const scene = new DiskScene()
   const { primary, replicas } = scene
   scene.mesh.disks[primary]!.failure = new DiskFailure('cannot sync')
@@ -298,7 +299,7 @@ test('a failed sync ends the node, and the others go on', () => {
   assert.match(scene.at(replicas[0]!).call('SET a 2'), /OK/)
 })
 
-test('a node whose disk hangs ends, so that the others take over', () => {
+test('a node whose disk hangs exits, so that the others take over', () => {
   const scene = new DiskScene()
   const { primary, replicas } = scene
   scene.mesh.disks[primary]!.syncMsMax = 10 ** 7
@@ -308,7 +309,7 @@ test('a node whose disk hangs ends, so that the others take over', () => {
 })
 
 for (const where of ['primary', 'replica'])
-  test(`a disk that fills at the ${where} refuses growing writes early, and recovers by itself`, () => {
+  test(`when the disk fills at the ${where}, writes that add data are refused early, and recovery is automatic`, () => {
     const scene = new DiskScene()
     const number = where === 'primary' ? scene.primary : scene.replicas[0]!
     const disk = scene.mesh.disks[number]!
@@ -370,7 +371,7 @@ test('a long log causes a snapshot, and the files stay small', () => {
   assert.ok(scene.mesh.disks[0]!.usedBytes < 30_000, `${scene.mesh.disks[0]!.usedBytes}`)
 })
 
-test('a value above the present limits is loaded, and snapshots wait until it is deleted', () => {
+test('a value over the current limits is loaded, and snapshots wait until it is deleted', () => {
   const scene = new DiskScene({ size: 1, directives: { 'auto-aof-rewrite-percentage': '0' } })
   const length = 40 * 2 ** 20
   scene.call(`SETRANGE large ${length - 1} x`, 'CONFIG SET maxmemory 4mb')
@@ -403,7 +404,7 @@ for (const size of [1, 3]) {
     for (const number of scene.numbers) scene.save(number)
     scene.call('SET logged 1 EX 3600', 'SET renewed 1 PX 20')
     scene.runFor(20)
-    // The expiry of the first value is logged behind the second value.
+    // The expiry of the first value is logged after the second value.
     scene.call('APPEND renewed 2')
     expireEarly(scene)
     assert.deepEqual(scene.call('KEYS *'), ['["renewed"]'])
@@ -421,7 +422,7 @@ test('expiries beyond their limit are not logged', () => {
   assert.match(scene.call('DBSIZE')[0]!, /^\D*1$/)
 })
 
-test('a start upgrades a folder of format 1, so that 0.1.0 refuses it instead of misreading it', () => {
+test('startup upgrades a format 1 directory, so that 0.1.0 refuses it instead of misreading it', () => {
   const scene = new DiskScene({ size: 1 })
   const disk = scene.mesh.disks[0]!
   scene.call('SET a 1')

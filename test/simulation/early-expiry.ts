@@ -1,7 +1,7 @@
 /*
- * Early expiry: checks that only the clock of an acting primary ends a key. The keys `t...` (strings) and `x...` (one field of a
- * hash) always have a TTL that is longer than a run, and are never deleted. So a read at QUORUM may miss a confirmed value only
- * if the wall clocks of the key's primaries have covered that TTL since the write.
+ * Checks that a key expires only by the clock of an acting primary. The keys `t...` (strings) and `x...` (one hash
+ * field) always have a TTL longer than a run and are never deleted. A QUORUM read may therefore miss an acknowledged
+ * value only if the wall clocks of the key's primaries have spanned that TTL since the write.
  */
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import type { DataMesh } from './data-mesh.ts'
@@ -9,7 +9,7 @@ import { lineOf, type Operation } from './history.ts'
 
 export const LONG_TTL_MS = 1_800_000
 const SAMPLE_MS = 20
-/** A replica that is cut off follows the last report of its primary until their link has timed out. */
+/** A partitioned replica keeps using its primary's last clock report until the link times out. */
 const REPORT_LIFE_MS = 5000
 
 interface Sample {
@@ -18,7 +18,7 @@ interface Sample {
 }
 
 export class EarlyExpiry {
-  /** By key: the wall clocks of its primaries. */
+  /** Wall-clock samples from each key's primaries. */
   readonly #samples: Map<string, Sample[]>
 
   constructor(keys: readonly string[]) {
@@ -29,7 +29,7 @@ export class EarlyExpiry {
     for (const [key, samples] of this.#samples) {
       const slot = slotOf(Buffer.from(key), 0, key.length)
       for (const { mesh: node } of mesh.up) {
-        // A node that is recovering the slot may begin and end to serve it between two samples.
+        // Include nodes that are still recovering the slot: they may start and stop serving it between two samples.
         const isPrimary = node.roles.primaryId(slot) === node.settings.id && !node.roles.isLapsed(slot)
         if (isPrimary) samples.push({ atMs: mesh.world.nowMs, wallMs: node.clock.wallMs() })
       }
@@ -51,7 +51,7 @@ export class EarlyExpiry {
   }
 }
 
-/** The latest minus the earliest wall time that a primary has had in this interval. */
+/** Returns the difference between the highest and lowest wall-clock time sampled in the interval. */
 function coveredMs(samples: readonly Sample[], fromMs: number, untilMs: number): number {
   let [earliestMs, latestMs] = [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY]
   for (const { atMs, wallMs } of samples) {

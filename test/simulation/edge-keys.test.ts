@@ -30,7 +30,7 @@ function shopScene(directives: Directives = {}) {
   return { ...scene, admin, edges, linkCounts, startEdge, untilLinked }
 }
 
-test('the links of an edge key end with its user, and a new one is refused and learns nothing', () => {
+test("revoking a user closes its edge key's links, and a new link is refused without leaking anything", () => {
   for (const revoke of ['ACL DELUSER shop', 'ACL SETUSER shop off']) {
     const { admin, edges, linkCounts, mesh, startEdge, untilLinked } = shopScene()
     admin.call(['SCRIPT', 'LOAD', 'return 1'])
@@ -54,7 +54,7 @@ test('the links of an edge key end with its user, and a new one is refused and l
   }
 })
 
-test('a node that restarts with an old file accepts no edge key before it has heard the users', () => {
+test('a node that restarts with an old file accepts no edge key until it has received the users', () => {
   const { admin, edges, mesh, other } = shopScene({ user: 'shop on >old ~* +@all -@dangerous' })
   admin.call('ACL DELUSER shop')
   mesh.crash(other, false)
@@ -113,7 +113,7 @@ test('a node with an edge key gets the password hashes of its own user only', ()
   assert.match(client.call('AUTH shop of-the-shop'), /OK/)
 })
 
-test('MONITOR shows what data nodes have run for an edge key, and no line that the edge node has made', () => {
+test('MONITOR shows what data nodes ran for an edge key, but no lines supplied by the edge node', () => {
   const { at, mesh, other, startEdge } = shopScene()
   const edge = startEdge()
   const monitor = at(other)
@@ -189,7 +189,7 @@ test('a request that outlives the link of its edge node does not run as a truste
   assert.match(admin.call('LLEN bank:jobs'), /1$/)
 })
 
-test('the incomplete frames of all edge nodes have a common limit', () => {
+test('incomplete frames from all edge nodes share one limit', () => {
   const { edges, mesh, primary, untilLinked } = shopScene({ maxmemory: '128mb' })
   const ids = [0, 1, 2].map((number) => edges.start(number).mesh.settings.id)
   untilLinked()

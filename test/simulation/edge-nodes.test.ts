@@ -1,5 +1,6 @@
 /*
- * Nodes without data in a simulated mesh: the promises of docs/run/edge-nodes.md, in virtual time. SIM=500 runs more histories.
+ * Tests the edge node guarantees of docs/run/edge-nodes.md in a simulated mesh, in virtual time. SIM=500 runs more
+ * histories.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -73,7 +74,7 @@ function sceneOf(edgeCount: number, size = 3, directives: Readonly<Record<string
   return { mesh, world, edges, edge, lines, until, connect, dropMappings, keyOf, atData, atEdge }
 }
 
-seeded('histories through edge nodes keep all promises under every trouble', [1, 2, 3, 4, 5, 6], (seed) => {
+seeded('histories through edge nodes satisfy all guarantees under all faults', [1, 2, 3, 4, 5, 6], (seed) => {
   const kinds = [CHANGES, HELD_UP, LOST_FRAMES][seed % 3]!
   const report = runData({ seed, kinds, edgeCount: 4 })
   if (report.violations.length > 0) assert.fail(story(report))
@@ -112,7 +113,7 @@ test('data nodes join, fail over and are removed while more edge nodes than data
   for (const key of KEYS) assert.equal(atEdge.call(`GET ${key}`, 200), '"new"')
 })
 
-test('edge nodes do not make the smaller side of a split the larger one', () => {
+test('edge nodes do not count toward the majority in a partition', () => {
   const { atEdge, connect, edges, mesh, until, world } = sceneOf(4)
   const [first, ...others] = mesh.addresses
   world.partition([first!, ...edges.nodes.map(({ address }) => address)], others)
@@ -124,7 +125,7 @@ test('edge nodes do not make the smaller side of a split the larger one', () => 
   assert.equal(atEdge.call('GET k'), '"majority"')
 })
 
-test('an edge node that reaches both sides of a split follows the larger one', () => {
+test('an edge node that reaches both sides of a partition follows the majority', () => {
   for (const alone of [0, 1, 2]) {
     const { atEdge, mesh, world } = sceneOf(1)
     for (const other of mesh.addresses) {
@@ -138,7 +139,7 @@ test('an edge node that reaches both sides of a split follows the larger one', (
   }
 })
 
-test('an edge node that cannot reach one data node refuses its keys, and gets nobody suspected', () => {
+test('an edge node that cannot reach a data node refuses its keys, but causes no node to be suspected', () => {
   const { atEdge, edge, keyOf, mesh, world } = sceneOf(1, 3, SPREAD)
   const [lost, kept] = [keyOf(0), keyOf(1)]
   world.cut(edge.address, mesh.addresses[0]!)
@@ -169,7 +170,7 @@ test('the first requests after a thaw succeed and see the latest writes', () => 
   assert.equal(lines.filter((line) => line.includes('edge-thawed')).length, 6)
 })
 
-test('a freeze that only the wall clock shows is noticed too', () => {
+test('a freeze visible only on the wall clock is also detected', () => {
   const { atEdge, dropMappings, edge, world } = sceneOf(1)
   dropMappings()
   world.stepWallClock(edge.address, 60_000)
@@ -192,8 +193,8 @@ test('a thawed node runs neither the write of a client that has gone nor a flush
   assert.equal(atEdge.call('GET k'), '"later"')
 })
 
-test('after lost NAT mappings a read is late, and a write is not sent twice', () => {
-  // A mesh that is together closes the connection instead of replying -TIMEOUT.
+test('after NAT mappings are lost, a read is delayed and a write is not sent twice', () => {
+  // In single-primary mode, the connection is closed instead of replying -TIMEOUT.
   const { atEdge, dropMappings } = sceneOf(1, 3, SPREAD)
   atEdge.call('INCR n')
   dropMappings()
@@ -203,7 +204,7 @@ test('after lost NAT mappings a read is late, and a write is not sent twice', ()
   assert.equal(atEdge.take(500), '"1"')
 })
 
-test('a blocked client of a frozen node leaves the line, and waits again after the thaw', () => {
+test('a blocked client of a frozen node leaves the wait queue and rejoins it after the thaw', () => {
   const { atData, atEdge, edges, world } = sceneOf(1)
   for (const [pushMs, length] of [
     [0, ':0'],
@@ -282,7 +283,7 @@ test('commands over several nodes find their keys after SWAPDB, and after a rest
   assert.deepEqual(rename(), ['+OK', '+OK', '"v"'])
   for (const number of [0, 1, 2]) mesh.crash(number, false)
   for (const number of [0, 1, 2]) mesh.start(number)
-  // Only a node that is one of its own seeds founds a mesh.
+  // Only a node that is in its own seed list bootstraps a mesh.
   for (const node of mesh.up) node.mesh.membership.useSeeds(mesh.addresses)
   until(() => mesh.isCalm && edges.areCalm)
   assert.deepEqual(rename(), ['+OK', '+OK', '"v"'])
@@ -323,7 +324,7 @@ test('edge nodes that vanish leave no links, waits or membership changes, and fe
       ...[membership.snapshot(), replication.hints.rows()],
     ])
   const before = state()
-  // Fewer than come and go, so each must give its place back.
+  // The limit is below the total number of edge nodes that connect, so each must release its connection slot.
   for (const node of mesh.up) Object.assign(node.mesh.pool.limits, { edgesCountMax: 20 })
   for (let i = 1; i <= 60; i++) {
     const client = connect(edges.start(0))

@@ -1,12 +1,12 @@
 /*
- * Edge nodes: nodes without data beside a simulated mesh, and their faults. Nobody can dial them, and all announce the same
- * address, as behind NAT.
+ * Runs edge nodes next to a simulated mesh and injects faults into them. They accept no peer connections and all
+ * advertise the same address, as if behind NAT.
  */
 import { edgeKeyLine } from '../../src/mesh/secret.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { DataNode } from './data-node.ts'
 
-/** The chance of a fault at each call of `trouble`. */
+/** Probability that a call to `maybeInjectFault` injects one. */
 const TROUBLE_SHARE = 0.2
 
 export class EdgeNodes {
@@ -15,7 +15,7 @@ export class EdgeNodes {
   readonly #faults: unknown[][] = []
   readonly #user: string | undefined
 
-  /** `user`: the nodes get the edge key of this ACL user. The mesh needs a mesh-secret for that. */
+  /** If `user` is given, the nodes use that ACL user's edge key. This requires a mesh-secret. */
   constructor(mesh: DataMesh, count: number, user?: string) {
     this.#user = user
     this.#mesh = mesh
@@ -26,7 +26,7 @@ export class EdgeNodes {
     return this.#faults.flat()
   }
 
-  /** True if each one has links to all data nodes, and their placement. */
+  /** True if every edge node is connected to all data nodes and has their placement. */
   get areCalm(): boolean {
     const { up } = this.#mesh
     return this.nodes.every(({ mesh: { edge, placement, readiness } }) => {
@@ -35,7 +35,10 @@ export class EdgeNodes {
     })
   }
 
-  /** Starts a process with a new id. A former process of this number ends without a goodbye or a reset. */
+  /**
+   * Starts a process with a new ID. Any previous process with this number dies without closing or resetting its
+   * connections.
+   */
   start(number: number, seeds: readonly string[] = this.#mesh.addresses, user = this.#user): DataNode {
     const { options, wires, world } = this.#mesh
     const former = this.nodes[number]
@@ -48,7 +51,7 @@ export class EdgeNodes {
     const node = new DataNode(world, wires, {
       name,
       host: `10.1.0.${number + 1}`,
-      // Not that of the mesh: an edge node takes it from the member list.
+      // Deliberately differs from the mesh's factor, which an edge node must take from the member list.
       replicationFactor: 1,
       directives: {
         ...options.directivesOf?.(0),
@@ -75,7 +78,6 @@ export class EdgeNodes {
     for (const { address } of this.nodes) this.#mesh.world.resume(address)
   }
 
-  /** Perhaps begins a fault of one node. */
   trouble(): void {
     const { addresses, wires, world } = this.#mesh
     const { rng } = world

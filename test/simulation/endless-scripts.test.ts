@@ -1,6 +1,6 @@
 /*
- * A script that writes and does not end, on three simulated nodes. The script really runs until it would move to the thread. A
- * stand-in for the thread then lets simulated time pass until it is interrupted.
+ * Tests scripts that write and never terminate, on three simulated nodes. The script runs for real until it would move
+ * to the worker thread. A fake thread then advances simulated time until it is interrupted.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -100,7 +100,7 @@ class Scene {
     return this.mesh.up.some(({ node }) => node.state.scripting.long !== null)
   }
 
-  /** Node 1 misses a confirmed write, and gets no hint of it. */
+  /** Node 1 misses a committed write and gets no hint for it. */
   letReplicaLag(): void {
     const { handlers } = this.mesh.nodes[1]!.mesh
     const { handlerOf } = handlers
@@ -111,7 +111,7 @@ class Scene {
     assert.deepEqual(this.say(0, `RPUSH ${this.key} b`), ['2'])
   }
 
-  /** Node 0 dies. Node 1 cannot recover its slots until the result is called. */
+  /** Kills node 0. Node 1 cannot recover its slots until the returned function is called. */
   stallFailover(): () => void {
     const { mesh } = this
     const { handlers } = mesh.nodes[2]!.mesh
@@ -148,7 +148,7 @@ class Scene {
 }
 
 for (const options of [{}, { placement: 'together' }, { hasThread: false }]) {
-  test(`an endless script is rolled back, and every node refuses it: ${JSON.stringify(options)}`, () => {
+  test(`a runaway script is rolled back, and every node refuses it: ${JSON.stringify(options)}`, () => {
     const scene = new Scene(options)
     const [reply, length] = scene.say(1, `EVAL ${WRITER} 1 ${scene.key}`, `LLEN ${scene.key}`)
     assert.match(reply!, ROLLED_BACK)
@@ -161,7 +161,7 @@ for (const options of [{}, { placement: 'together' }, { hasThread: false }]) {
   })
 }
 
-test('the keys that a rollback has forgotten do not count as removed, although a later tombstone was purged', () => {
+test('keys discarded by a rollback do not count as deleted, even if a later tombstone was purged', () => {
   const scene = new Scene()
   const { key, mesh } = scene
   const { tombstones } = mesh.nodes[0]!.node.space
@@ -172,7 +172,7 @@ test('the keys that a rollback has forgotten do not count as removed, although a
   scene.assertRolledBack(1)
 })
 
-test('a node that restarts refuses the function too, until its library changes or the time is over', () => {
+test('a restarted node also refuses the function, until its library changes or the ban expires', () => {
   const scene = new Scene()
   const { key, mesh } = scene
   const load = (code: string): string[] =>
@@ -206,7 +206,7 @@ for (const hasThread of [true, false]) {
   })
 }
 
-test('earlier writes of the same round stay, and are not confirmed by a copy that was forgotten', () => {
+test('earlier writes in the same event loop iteration survive, and a discarded copy does not count toward their quorum', () => {
   const scene = new Scene()
   const { key } = scene
   const earlier = transactionOf([`RPUSH ${key} b`, `SET ${key}other 1`])
@@ -217,7 +217,7 @@ test('earlier writes of the same round stay, and are not confirmed by a copy tha
   assert.equal(send(scene.mesh, 1, `GET ${key}other`), '1')
 })
 
-test('a blocked reader does not take a stream that was forgotten for a deleted one', () => {
+test('a blocked reader does not treat a stream discarded by a rollback as deleted', () => {
   const scene = new Scene()
   const stream = `${scene.key}stream`
   scene.say(0, `XGROUP CREATE ${stream} group $ MKSTREAM`)
@@ -228,7 +228,7 @@ test('a blocked reader does not take a stream that was forgotten for a deleted o
   assert.equal(reader.history[0]!.reply?.type, 'nil-array')
 })
 
-test('scripts at all nodes at once are rolled back: a paused owner replies too', () => {
+test('concurrent scripts on all nodes are rolled back, because a paused owner still replies', () => {
   const scene = new Scene()
   const keys = [scene.key, ...[1, 2].map((number) => `{${keyAt(scene.mesh, number)}}`)]
   for (const { mesh } of scene.mesh.up) mesh.scripts.rollback.areOwnersUpToDate = () => false
@@ -244,7 +244,7 @@ test('a replica that lags does not make the primary serve an old value', () => {
   const client = scene.begin(0, `EVAL ${WRITER} 1 ${key}`)
   runUntil(mesh, 'the script runs', () => scene.isScriptRunning, 1)
   runUntil(mesh, 'the script has ended', () => !scene.isScriptRunning, 1)
-  // The only other copy of the write is out of reach just now.
+  // The only other copy of the write is currently unreachable.
   mesh.world.pause(mesh.addresses[2]!)
   assert.match(scene.repliesOf(client)[0]!, ROLLED_BACK)
   assert.match(send(mesh, 0, `LLEN ${key}`), /^-/)
@@ -252,7 +252,7 @@ test('a replica that lags does not make the primary serve an old value', () => {
   scene.assertRolledBack(2)
 })
 
-test('the last copy of a confirmed write is not forgotten', () => {
+test('the last copy of a committed write is not discarded', () => {
   const scene = new Scene()
   const { key, mesh } = scene
   scene.letReplicaLag()
@@ -304,7 +304,7 @@ test('a script that keeps writing moves to the thread after 0.8 s, and is rolled
   scene.assertRolledBack(1)
 })
 
-test('with too many keys to ask for, the script is rolled back if all owners are up to date', () => {
+test('with too many keys to query, the script is rolled back if all owners are up to date', () => {
   const scene = new Scene()
   scene.mesh.nodes[0]!.mesh.scripts.rollback.limits.keysMax = 2
   const client = scene.begin(0, `EVAL ${WRITER} 1 ${scene.key}`)
@@ -314,7 +314,7 @@ test('with too many keys to ask for, the script is rolled back if all owners are
   scene.assertRolledBack(1)
 })
 
-test('transfers of other clients stay whole, and none that was confirmed is lost', () => {
+test("other clients' transfers stay atomic, and no acknowledged transfer is lost", () => {
   const scene = new Scene()
   const { key, mesh } = scene
   const transfer = `EVAL redis.call('decr',KEYS[1])return(redis.call('incr',KEYS[2])) 2 ${key}a ${key}b`

@@ -1,6 +1,6 @@
 /*
- * Whole nodes: an owner misses a write whose value then expires. It still holds the value before, which has no expiry.
- * That value must not come back.
+ * Tests on full nodes in which an owner misses a write whose value then expires. That owner still holds the previous
+ * value, which has no expiry and must not be resurrected.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -28,7 +28,7 @@ function cutOffWithValue(mesh: DataMesh, key: string): void {
 
 // Guards src/store/tombstones.ts, `keepsExpired`: in a mesh an expired key leaves a tombstone, also while no owner is
 // known to be away.
-test('an owner that was cut off for a moment does not bring back the value before an expired one', () => {
+test('a briefly partitioned owner does not resurrect the previous value of an expired key', () => {
   const mesh = threeNodes()
   const key = keyAt(mesh, 0)
   cutOffWithValue(mesh, key)
@@ -43,7 +43,7 @@ test('an owner that was cut off for a moment does not bring back the value befor
 })
 
 // Guards src/store/purge-marks.ts: the mark takes the place of the tombstone of an expired key.
-test('a node that the mesh had removed does not bring back the value before an expired one', () => {
+test('a node removed from the mesh does not resurrect the previous value of an expired key', () => {
   const mesh = threeNodes(SPREAD)
   const key = keyAt(mesh, 2)
   cutOffWithValue(mesh, key)
@@ -61,7 +61,7 @@ function hasTombstone(mesh: DataMesh, number: number, key: string): boolean {
 
 // Guards src/replication/owner-queries/digest-query-codec.ts, `hasNews`. Without these tombstones, a rolling restart
 // would leave nothing that refutes the older value of a node that is away.
-test('a node that restarts fetches the tombstones of expired keys, also where its entries are equal already', () => {
+test('a restarted node fetches the tombstones of expired keys, even for slots whose entries already match', () => {
   const mesh = threeNodes()
   const tags = Array.from({ length: 10 }, (_, i) => `{${i}}`)
   for (const tag of tags) assert.equal(send(mesh, 0, `SET ${tag}expired new PX 50`), 'OK')

@@ -60,7 +60,7 @@ test('the primary, a replica, a standby and an edge node export at the same time
   const jobs = [edges.nodes[0]!, ...mesh.up].map((node) => stalledExport(mesh, node))
   assert.equal(openCount(mesh), 4)
   client.call(setAll('new'))
-  // The fifth has waited for a free place.
+  // The fifth export had to wait for the concurrency limit.
   assert.deepEqual(
     jobs.map((job) => outcomeOf(mesh, job)),
     [...Array(4).fill('all-keys: 30 keys, old'), 'all-keys: 30 keys, new'],
@@ -68,7 +68,7 @@ test('the primary, a replica, a standby and an edge node export at the same time
   assert.equal(openCount(mesh), 0)
 })
 
-test('an export survives a switch to spread that moves its slots away, and a later one is per slot', () => {
+test('an export survives a switch to sharded mode that moves its slots away, and a later export is per slot', () => {
   const { at, mesh, primary, replica } = sceneOf(() => ({ placement: 'together' }), 4, 2)
   at(primary).call(setAll('old'))
   const job = stalledExport(mesh, mesh.nodes[replica]!)
@@ -91,7 +91,7 @@ test('an export fails if its primary dies, and the next one waits for the failov
   assert.equal(outcomeOf(mesh, next), 'all-keys: 30 keys, old')
 })
 
-test('a primary that is cut off exports neither old values nor its unconfirmed writes', () => {
+test('a partitioned primary exports neither stale values nor its uncommitted writes', () => {
   const { at, mesh, primary } = sceneOf()
   const client = at(primary)
   client.call(setAll('old'))

@@ -13,11 +13,11 @@ import type { Workload } from './workload.ts'
 
 const EXPORT_SALT = -23
 
-/** SYNC at a node, for a client that the test can stall or disconnect. */
+/** Runs SYNC on a node, with a client that the test can stall or disconnect. */
 export class SimulatedExport {
   isStalled = false
   isConnected = true
-  /** Undefined while the export runs. A string is its error. */
+  /** The loaded file, an error message, or undefined while the export is running. */
   result: LoadedFile | string | undefined
 
   constructor({ mesh, node }: DataNode) {
@@ -74,7 +74,7 @@ export class ExportedBank extends Bank {
       if (typeof job.result !== 'object') continue
       this.#restore(job.result)
       for (const accounts of this.branches) {
-        // The keys of this branch lie in several slots.
+        // This branch spans several slots, so a per-slot export need not be consistent for it.
         if (accounts.prefix === 'south:' && job.result.consistency === 'per-slot') continue
         const violation = this.#audit(accounts, history, startMs)
         if (violation !== undefined)

@@ -1,6 +1,6 @@
 /*
- * For each rule of docs/inside/fencing.md, a change to a node that turns it off: `npm run sim -- data --without RULE`.
- * fencing.test.ts shows that each of them is needed.
+ * Mutations that each disable one rule of docs/inside/fencing.md on a node: `npm run sim -- data --without RULE`.
+ * fencing.test.ts shows that every rule is needed.
  */
 import type { DataNode } from './data-node.ts'
 
@@ -28,7 +28,7 @@ export const FENCING_RULES = {
   'orphans-are-superseded'({ mesh }) {
     mesh.replication.orphans.onRecovered = () => {}
   },
-  /** As in 0.1.0. */
+  /** Restores the behavior of 0.1.0. */
   'late-writes-are-fenced'(node): void {
     FENCING_RULES['reports-wait-for-fence'](node)
     FENCING_RULES['permits-expire'](node)

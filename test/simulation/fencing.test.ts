@@ -1,5 +1,5 @@
 /*
- * A write that was given up never overwrites a later one, wherever its frame has waited (docs/inside/fencing.md).
+ * Tests that an abandoned write never overwrites a later one, wherever its frame was delayed (docs/inside/fencing.md).
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -21,7 +21,7 @@ const CONFIGURATIONS: Readonly<Record<string, Directives>> = {
   spread: { placement: 'spread' },
 }
 
-/** A calm mesh of three nodes, and a key of the node `primary`. */
+/** Creates a stable three-node mesh and a key served by the node `primary`. */
 function setUp(directives: Directives = {}, without?: Rule) {
   const scene = sceneOf(() => directives)
   const { mesh } = scene
@@ -235,7 +235,7 @@ test('a write gets a longer permit each time, and an error if the primary refuse
   assert.deepEqual([at(primary).call(`GET ${key}`), forwards.count], ['(nil)', 0])
 })
 
-test('a deferred write of a frame that was given up does not run with a later fetch of its client', () => {
+test("a deferred write from an abandoned frame is not run by its client's later fetch", () => {
   const { at, key, mesh, primary, replica } = setUp(CONFIGURATIONS.spread)
   const client = at(replica)
   const long = `{${key}}long`
@@ -272,7 +272,7 @@ test('after a pause, a data node drops the unread writes of clients that have hu
     mesh.world.pause(address)
     leaving.send(`SET ${key} old`)
     staying.send('SET kept 1')
-    // Shorter than the silence after which the links are closed, so that only the pause itself is noticed.
+    // Shorter than the link inactivity timeout, so that only the pause itself is detected.
     mesh.world.runFor(1600)
     leaving.close()
     mesh.world.runFor(10)
@@ -333,7 +333,7 @@ test('a delivered element is not put back when a firewall refuses connections bu
   assert.equal(at(primary).call(`LLEN ${key}`), ':0')
 })
 
-test('random freezes fail a seed without fencing', () => {
+test('without fencing, random freezes make a seed fail', () => {
   const failsAt = (seed: number): boolean =>
     runData({
       seed,

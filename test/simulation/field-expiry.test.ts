@@ -5,7 +5,7 @@ import { digestOfAll } from '../../src/commands/server/debug.ts'
 import { sceneOf } from './client-scene.ts'
 import { runUntilCalm } from './data-scenes.ts'
 
-test('a field ends on all nodes without a command, and a replica never returns it after its time', () => {
+test('a field expires on all nodes without a command, and a replica never returns it once expired', () => {
   const { at, mesh, replica } = sceneOf()
   const client = at(replica)
   client.call('HSET h stays 1')

@@ -1,6 +1,6 @@
 /*
- * Members that start together: exactly one founds the mesh, whatever the order of their seeds, and whichever nodes
- * are missing. Failures print their seed.
+ * Tests members that start concurrently: exactly one bootstraps the mesh, regardless of seed order and of which nodes
+ * are missing. Failures print their random seed.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -16,7 +16,7 @@ function shuffled(prng: Prng, numbers: readonly number[]): number[] {
   return numbers.map(() => left.splice(prng.below(left.length), 1)[0]!)
 }
 
-/** How many meshes were founded: the founder is the first member, and only it gives out the up-number 1. */
+/** Counts the meshes that were bootstrapped. Only the first member of a mesh assigns up-number 1. */
 function foundings(mesh: SimulatedMesh): number {
   const births = mesh.heardOf('member_up').flatMap(({ event }) => {
     return 'member' in event && event.member.upNumber === 1
@@ -26,7 +26,7 @@ function foundings(mesh: SimulatedMesh): number {
   return new Set(births).size
 }
 
-test('seeds that start within half a second become one mesh within two, and found no other', () => {
+test('seed nodes that start within half a second form exactly one mesh within two seconds', () => {
   for (let seed = 1; seed <= RUNS; seed++) {
     const prng = new Prng(seed)
     const orders = EACH.map(() => shuffled(prng, EACH).map(addressOf))
@@ -43,7 +43,7 @@ test('seeds that start within half a second become one mesh within two, and foun
   }
 })
 
-test('seeds whose first one is down become one mesh without it, and it joins when it comes', () => {
+test('if the first seed node is down, the others form one mesh and it joins later', () => {
   for (let seed = 1; seed <= RUNS; seed++) {
     const mesh = new SimulatedMesh({ seed, size: SIZE, seedsOf: () => EACH.map(addressOf) })
     mesh.world.runFor(5)
@@ -57,7 +57,7 @@ test('seeds whose first one is down become one mesh without it, and it joins whe
   }
 })
 
-test('a seed that comes back to a living mesh joins it, and so do all seeds at once when others have lived on', () => {
+test('restarted seed nodes rejoin a running mesh, even if all of them restart simultaneously', () => {
   for (let seed = 1; seed <= RUNS; seed++) {
     const seeds = [0, 1, 2].map(addressOf)
     const mesh = new SimulatedMesh({

@@ -19,8 +19,8 @@ function run(offsetMs: number): (seed: number) => void {
 // With these seeds writes in flight were refused because their owners flushed one after the other: their clients
 // waited for half a second, and some got -TIMEOUT.
 seeded('writers get no error and do not wait while databases are flushed', SEEDS, run(0))
-seeded('nor when the clock of one node is ahead', SEEDS, run(30))
-seeded('nor when it is behind by seconds', SEEDS, run(-3000))
+seeded("flushes do not disturb writers when one node's clock is ahead", SEEDS, run(30))
+seeded("flushes do not disturb writers when one node's clock is seconds behind", SEEDS, run(-3000))
 
 function operation(atMs: number, words: readonly string[], type: ReplyType, value = ''): Operation {
   const base: Operation = {

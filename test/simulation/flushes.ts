@@ -1,11 +1,10 @@
 /*
- * Flush checker: a healthy mesh whose databases are flushed again and again while clients write through all nodes.
+ * Checks FLUSHALL on a healthy mesh by flushing repeatedly while clients write through all nodes.
  *
- *   form -> calm -> clients that write, and one that flushes -> any error or late reply? -> do all replies fit the flushes?
+ *   form mesh -> run writers and one flusher -> any errors or slow replies? -> replies consistent with flushes?
  *
- * Each key is written once and read soon after. So the read shows the effect of a flush: only a flush can have
- * removed the key in between, and a flush in between must have removed it. A counter shows whether increments from
- * before a flush were kept.
+ * Each key is written once and read soon afterward. Only a flush can remove the key in between, and a flush in between
+ * must remove it. A shared counter detects increments that survive a flush.
  */
 import { LAN_HABITS } from '../support/simulated-network.ts'
 import { DataClient } from './data-client.ts'
@@ -18,19 +17,19 @@ const WRITERS = 12
 const LIMIT_MS = 60_000
 const FLUSHES = 20
 const PAUSE_MS_MAX = 60
-/** A key is read at most this many turns after it was written. */
+/** A key is read at most this many iterations after it was written. */
 const EARLIER_MAX = 8
 /**
- * The way from the client over its node, the primary and the other owners, and back, and one more round to the owners
- * that may be in flight.
+ * Network hops per request: client to coordinator to primary to replicas and back, plus waiting for a replication round
+ * that is already in flight.
  */
 const WAYS_MAX = 10
-/** Time for messages between nodes that are in flight when all clients have their replies. */
+/** Time for in-flight peer messages to drain after all clients have their replies. */
 const QUIET_MS = 1000
 
 type Words = readonly string[]
 
-/** Returns the errors. `offsetMs`: the clock of one node is wrong by this much. */
+/** Returns the violations. `offsetMs` is the clock skew applied to one node. */
 export function runFlushes(seed: number, offsetMs: number): readonly string[] {
   const mesh = new DataMesh({
     seed,
@@ -81,7 +80,7 @@ export function runFlushes(seed: number, offsetMs: number): readonly string[] {
   return [...violations, ...defects.map(String), ...judgeFlushes(history)]
 }
 
-/** The errors in the replies. */
+/** Returns the violations found in the history. */
 export function judgeFlushes(history: readonly Operation[]): readonly string[] {
   const flushes = history.filter(({ words }) => words[0] === 'FLUSHALL')
   const flushedBetween = (afterMs: number, beforeMs: number): Operation | undefined =>
@@ -106,8 +105,7 @@ export function judgeFlushes(history: readonly Operation[]): readonly string[] {
     if (isThere && flushedBetween(set.returnedMs, invokedMs)) violate('older than a flush')
   }
   for (const operation of counted) {
-    // An increment that had its reply before a flush began, which ended before this read began, must not be in the
-    // sum.
+    // The sum must exclude increments acknowledged before a flush that completed before this operation began.
     const since = counted.filter((other) => !flushedBetween(other.returnedMs, operation.invokedMs))
     if (Number(operation.reply?.value) > since.length) violations.push(`too much: ${lineOf(operation)}`)
   }

@@ -1,6 +1,6 @@
 /*
- * Forgetting: runs of the data simulator in which nodes are away for longer than removals are remembered. Tombstones have a
- * short life, and in every second run little room. There are many keys, so that a removed one is left alone for minutes.
+ * Data simulator runs in which nodes stay away for longer than tombstones are retained. Retention is short, and half of
+ * the runs also cap the tombstone count. With many keys, a deleted one stays untouched for minutes.
  */
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { checkHistory } from './check-history.ts'
@@ -23,7 +23,7 @@ export function runForgetting(options: RunOptions): RunReport {
   return runData({ pace: ABSENCES, ...options, chaosMs: CHAOS_MS }, new EndingKeys(options.seed, 200, 3))
 }
 
-/** For the runs of an operator: the usual hot keys, and some that are left alone after their removal. */
+/** Workload for operator runs: the default hot keys, plus keys that stay untouched after deletion. */
 export function hotAndEndingKeys(seed: number): Workload {
   const [hot, ending] = [new SingleKeys(), new EndingKeys(seed, 40, 1)]
   return {

@@ -1,6 +1,7 @@
 /*
- * Frame fuzzer: whole nodes under load get frames of their peers with changed fields and bytes. Such a peer can spoil data, so
- * no history is judged. But no node may throw: one bad frame reaches all copies, and must not stop them (src/assertion.ts).
+ * Frame fuzzer: full nodes under load receive peer frames with mutated fields and bytes. Such a peer can corrupt data,
+ * so histories are not checked. But no node may throw: one bad frame reaches all replicas and must not crash them
+ * (src/assertion.ts).
  */
 
 import assert from 'node:assert/strict'
@@ -22,7 +23,7 @@ const CHANGED_SHARE = 0.1
 const NUMBERS = [0, 1, 2, 15, 16, 255, 16_383, 16_384, 65_535, 2 ** 20, 2 ** 30, 2 ** 31, 2 ** 32 - 1]
 const DOUBLES = [Number.NaN, Number.POSITIVE_INFINITY, -1, 0.5, 2 ** 53]
 
-/** Beside the usual workloads: each type of value, and each way in which a request reaches other nodes. */
+/** In addition to the usual workloads, covers every value type and every path by which a request reaches other nodes. */
 const COMMANDS = [
   ...['HSET h f 1', 'HDEL h f', 'ZADD z 1 m', 'ZPOPMIN z', 'XADD x * f v', 'XTRIM x MAXLEN 2', 'APPEND a 1'],
   ...['PEXPIRE h 500', 'RENAME a b', 'LMOVE l1 q LEFT LEFT', 'BLPOP q 0.2', 'SUNIONSTORE u s1 s2', 'KEYS *'],
@@ -45,7 +46,7 @@ function changedBody(body: Buffer, random: Prng): Buffer {
   return random.pick(changes)() ?? body
 }
 
-/** The frame keeps its verb and its correlation, so that it gets past the checks of the link. */
+/** Keeps the verb and correlation ID, so that the frame passes link-level validation. */
 function changedFrame(frame: Buffer, random: Prng): Buffer {
   const bodyAt = headerLengthBytes + frame.readUInt16BE(0)
   const [verb, correlation, ...fields] = headerIn(frame, headerLengthBytes, bodyAt)!
@@ -96,4 +97,4 @@ function fuzz(seed: number): void {
   assert.ok(changedCount > 20, `only ${changedCount} frames were changed`)
 }
 
-seeded('no frame of a peer makes a node throw', firstSeeds(sized(3, 200)), fuzz)
+seeded('no peer frame makes a node throw', firstSeeds(sized(3, 200)), fuzz)

@@ -20,5 +20,5 @@ function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
   }
 }
 
-seeded('while links stall all promises are kept, and hardly a request fails', SEEDS, runWith(['frames']))
-seeded('so they are when others die and links break meanwhile', SEEDS, runWith(LOST_FRAMES))
+seeded('all guarantees hold while links stall, and almost no requests fail', SEEDS, runWith(['frames']))
+seeded('all guarantees hold with stalls, crashes and link failures combined', SEEDS, runWith(LOST_FRAMES))

@@ -1,5 +1,5 @@
 /*
- * Clients of a mesh after a split has healed: later requests wait for a moment at most, and get no error.
+ * Tests availability after a partition heals: later requests wait briefly at most, and get no error.
  */
 import assert from 'node:assert/strict'
 import { seeded } from '../support/seeded.ts'
@@ -13,8 +13,8 @@ const CLIENTS = 20
 const KEYS = 50
 const WATCHED_MS = 12_000
 /**
- * An evicted node dials the others about once a second. Until then it cannot know that it is reachable again, and
- * refuses requests. How many those are depends on the moment of the next dial, so the share is that of several runs together.
+ * An evicted node dials the others about once a second, and refuses requests until a dial shows that it is reachable
+ * again. The number refused depends on the timing of the next dial, so this ratio is taken over several runs.
  */
 const FAILED_SHARE_MAX = 0.05
 const RUNS = 4

@@ -1,14 +1,14 @@
 /*
- * History: the requests and replies of simulated clients, on which all checks are based.
+ * The recorded requests and replies of simulated clients, which all checkers take as input.
  *
- * An operation is an interval: it takes effect between its beginning and its end. If its outcome is unknown (no
- * reply, or -TIMEOUT), it takes effect at any time after its beginning, or never. One rule limits that: once a running
- * node has reported the unknown outcome, the write is fenced. It cannot take effect after a write to the same key that
- * began after the report and was acknowledged.
+ * An operation takes effect between its invocation and its return. If its outcome is unknown (no reply, or -TIMEOUT),
+ * it may take effect at any time after its invocation, or never. There is one restriction: once a running node has
+ * reported the unknown outcome, the write is fenced. It cannot take effect after an acknowledged write to the same key
+ * that began after the report.
  */
 import { type Reply, show } from '../support/reply.ts'
 
-/** `failed`: refused with an error that guarantees no effect. */
+/** `failed`: refused with an error that guarantees no effect. `open`: the outcome is unknown. */
 export type Outcome = 'done' | 'failed' | 'open'
 
 export interface Operation {
@@ -16,7 +16,7 @@ export interface Operation {
   readonly words: readonly string[]
   readonly key: string
   readonly isWrite: boolean
-  /** A write, or a read at QUORUM: it takes part in the order. Other reads may be outdated. */
+  /** True for writes and for reads at QUORUM or above, which must be linearizable. Other reads may be stale. */
   readonly isOrdered: boolean
   readonly invokedMs: number
   /** Infinity while the outcome is unknown. */
@@ -42,7 +42,7 @@ const REFUSALS = [
 ]
 const OTHER_SLOT = /^ERR Script attempted to access keys that do not hash to the same slot/
 
-/** Throws for an error that is neither a refusal nor an unknown outcome: that is a defect. */
+/** Records the reply. Throws on an error that is neither a refusal nor an unknown outcome, since that indicates a bug. */
 export function conclude(operation: Operation, reply: Reply, nowMs: number): void {
   operation.reply = reply
   operation.returnedMs = nowMs
@@ -68,7 +68,7 @@ export function byKey(history: readonly Operation[]): Map<string, Operation[]> {
   return keys
 }
 
-/** The operation as one line for readers. */
+/** Formats the operation as one human-readable line. */
 export function lineOf(operation: Operation): string {
   const { client, invokedMs, node, outcome, reply, returnedMs, words } = operation
   const end = Number.isFinite(returnedMs) ? returnedMs.toFixed(1) : 'open'

@@ -1,21 +1,21 @@
 /*
- * Hot loads: workloads in which many clients use one key, again and again.
+ * Workloads in which many clients contend for a single key.
  *
- * Most rows mix writes with requests that need the state of the key at a quorum: reads, and writes without effect.
- * The first letter of a key names its model (models.ts). All these keys change their primary when a fourth node joins
- * three.
+ * Most of them mix writes with requests that need the key's state to be committed: reads and no-op writes. The first
+ * letter of a key selects its model (models.ts). All of these keys move to a new primary when a fourth node joins a
+ * three-node mesh.
  */
 
 export interface Turn {
   readonly number: number
-  /** Each number is returned once. */
+  /** Unique across all clients and iterations. */
   readonly tag: string
   draw(): number
 }
 
 export interface HotLoad {
   readonly key: string
-  /** Requests that run once before all others, in this order. */
+  /** Setup requests, run once in order before the workload starts. */
   before?(key: string): readonly (readonly string[])[]
   next(key: string, turn: Turn): readonly string[]
 }
@@ -29,13 +29,13 @@ function known({ draw }: Turn): string {
   return KNOWN[Math.floor(draw() * KNOWN.length)]!
 }
 
-/** Half of the members exist already. */
+/** Returns an existing member half of the time, otherwise a new one. */
 function member(turn: Turn): string {
   return turn.draw() < 0.5 ? known(turn) : turn.tag
 }
 
 export const HOT_LOADS: Readonly<Record<string, HotLoad>> = {
-  // Every write has an effect, and there are no reads: the baseline for the other rows.
+  // Baseline for the other workloads: no reads and no no-op writes.
   'INCR alone': {
     key: 'c8',
     next: (key) => ['INCR', key],

@@ -1,5 +1,5 @@
 /*
- * An idle mesh: its nodes wake once a second. That makes nothing later or less safe.
+ * Tests idle mode, in which nodes wake only once a second. It must not add latency or weaken safety.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -35,7 +35,7 @@ for (const [words, atLeastMs, atMostMs] of [
   [['SET', 'key', 'value'], 0, 100],
   [['BLPOP', 'queue', '0.3'], 300, 500],
 ] as const) {
-  test(`${words[0]} takes no longer at an idle node than at another`, () => {
+  test(`${words[0]} is no slower on an idle node than on an active one`, () => {
     const mesh = restingMesh(2)
     const history: Operation[] = []
     const client = new DataClient(mesh.world, mesh.wires, history, {

@@ -1,4 +1,7 @@
-/* Nodes agree on where keys lie: they refuse other rules, and keep one primary with together. */
+/*
+ * Tests that nodes agree on key placement: they refuse peers with a different layout, and keep one primary in
+ * single-primary mode.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { PRESETS } from '../../src/config/key-groups.ts'
@@ -26,7 +29,7 @@ test('the longest key-groups fit into the handshake', () => {
   formed({ size: 2, directivesOf: () => ({ 'key-groups': `presets ${patterns.join(' ')}` }) })
 })
 
-test('a node that restarts with other key-groups stays outside, and logs both values', () => {
+test('a node that restarts with different key-groups cannot join, and logs both values', () => {
   let directives = {}
   const lines: string[] = []
   const onLine = (node: string, line: string) => node === 'n2' && lines.push(line)
@@ -51,7 +54,7 @@ test('a node that restarts with other key-groups stays outside, and logs both va
   awaitCalm(mesh)
 })
 
-test('with together a join moves nothing, a standby replaces an owner, and a returning node stays behind', () => {
+test('in single-primary mode a join moves nothing, a standby replaces an owner, and a returning node ranks last', () => {
   const mesh = formed({ directivesOf: () => ({ placement: 'together' }) })
   const owners = (): number[] =>
     mesh.up[0]!.mesh.roles.ownersOf(0).map((id) =>

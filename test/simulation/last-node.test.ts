@@ -1,4 +1,7 @@
-/* Whole nodes: the mesh loses one node after the other, until one is left. That one must not confirm writes with its only copy. */
+/*
+ * Tests a mesh that loses nodes one by one until only one is left. The last node must not acknowledge writes with only
+ * its own copy.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { statusText } from '../../src/process/operator/views.ts'
@@ -19,7 +22,7 @@ function loneNode(placement: string): DataMesh {
 }
 
 for (const placement of ['together', 'spread']) {
-  test(`${placement}: the last node confirms no write, so nothing is lost when it is killed`, () => {
+  test(`${placement}: the last node acknowledges no write, so nothing is lost when it is killed`, () => {
     const mesh = loneNode(placement)
     mesh.crash(0, false)
     for (const number of [1, 2]) mesh.world.resume(mesh.addresses[number]!)
@@ -36,7 +39,7 @@ test('the last node serves again when a new node joins it', () => {
   assert.equal(send(mesh, number, 'APPEND k !'), '10')
 })
 
-test('the last node names the node that it waits for, and serves alone when the operator gives that one up', () => {
+test('the last node reports which node it is waiting for, and serves alone once the operator marks that node as lost', () => {
   const mesh = loneNode('together')
   const { node, mesh: last } = mesh.nodes[0]!
   const { awaited } = last.readiness
@@ -49,7 +52,7 @@ test('the last node names the node that it waits for, and serves alone when the 
   assert.equal(send(mesh, 0, 'APPEND k !'), '10')
 })
 
-test('after the loss of two nodes at once, nothing says that the keys are gone or that the two left in good order', () => {
+test('after two nodes fail simultaneously, nothing reports that the keys are gone or that the nodes left gracefully', () => {
   const mesh = threeNodes({ placement: 'together' })
   assert.equal(send(mesh, 0, 'SET k confirmed'), 'OK')
   mesh.world.runFor(10_000)
@@ -63,7 +66,7 @@ test('after the loss of two nodes at once, nothing says that the keys are gone o
   assert.match(statusText(status(mesh, 0)), /^1 key,.*n1 and n2 were removed from the mesh/ms)
 })
 
-test('the last node does not serve because a removed node seems to be back', () => {
+test('the last node does not resume serving merely because a removed node appears to be back', () => {
   const mesh = loneNode('together')
   const { peerStatuses, readiness } = mesh.nodes[0]!.mesh
   const { id } = readiness.awaited[0]!
@@ -73,7 +76,7 @@ test('the last node does not serve because a removed node seems to be back', () 
   assert.equal(send(mesh, 0, 'SET k alone'), '-CLUSTERDOWN')
 })
 
-test('a node serves alone when its last peer leaves in good order', () => {
+test('a node serves alone when its last peer leaves gracefully', () => {
   const mesh = threeNodes({ placement: 'together' })
   for (const number of [1, 2]) {
     mesh.leave(number, 60_000)
@@ -83,7 +86,7 @@ test('a node serves alone when its last peer leaves in good order', () => {
   }
 })
 
-test('a former owner keeps a slot with a tail until the owners have recovered it: a push does not bring them the tail', (t) => {
+test('a former owner keeps a slot with a tail until the owners have recovered it, because a push does not include the tail', (t) => {
   const mesh = threeNodes({ placement: 'together' })
   assert.equal(send(mesh, 0, 'SET k confirmed'), 'OK')
   const { atomic, replication } = mesh.nodes[2]!.mesh

@@ -1,6 +1,6 @@
 /*
- * Whole nodes in splits that last until the smaller side is evicted, with three copies in five nodes: the new owners
- * of some keys must wait for the former ones, and evicted nodes come back with their data.
+ * Tests partitions that last until the minority is evicted, with three copies on five nodes: the new owners of some
+ * keys must wait for the former ones, and evicted nodes return with their data.
  * `npm run kpi -- --only lasting-splits-three-copies --seed ...` runs more seeds.
  */
 import assert from 'node:assert/strict'
@@ -19,4 +19,4 @@ function run(seed: number): void {
   if (report.violations.length > 0) assert.fail(story(report))
 }
 
-seeded('three copies in five nodes: whoever is given up, all promises are kept', SEEDS, run)
+seeded('with three copies on five nodes, all guarantees hold whichever nodes are evicted', SEEDS, run)

@@ -1,4 +1,5 @@
-// Reads at replicas. The numbers are those of the counter-examples in docs/inside/leases.md. P is the primary, A and C hold leases.
+// Tests leased reads on replicas. The numbers refer to the counterexamples in docs/inside/leases.md. P is the primary;
+// A and C hold leases.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -28,7 +29,7 @@ function sceneWith(directives: Directives = {}, size = 3, replicationFactor = 3)
       if (reader.replies.pop() !== undefined) reader.send(`GET ${key}`)
     })
   }
-  /** Does the node answer this read without the primary? */
+  /** Whether the node serves this read without contacting the primary. */
   const isLocal = (number: number, request = 'GET k'): boolean => {
     const client = at(number)
     const { counters } = nodeOf(number).forwards
@@ -40,7 +41,7 @@ function sceneWith(directives: Directives = {}, size = 3, replicationFactor = 3)
     runUntil(mesh, 'a replica answers by itself', () => isLocal(number, request), 20)
   const slow = (from: number, to: number, ms = SLOW_MS): void =>
     world.setLink(addresses[from]!, addresses[to]!, { latencyMsMin: ms, latencyMsMax: ms })
-  /** Connects many clients. The function that it returns lets one after the other read, and gives the values that they get. */
+  /** Connects many clients. The returned function makes them read one after another and returns their values. */
   const readersAt = (number: number, count = 20) => {
     const clients = Array.from({ length: count }, () => at(number))
     return (everyMs = 5): string[] => {
@@ -61,7 +62,7 @@ function sceneWith(directives: Directives = {}, size = 3, replicationFactor = 3)
   return { mesh, world, P, A, C, ...tools }
 }
 
-/** The key `k` has the value `old`, and A and C answer for it. */
+/** Creates a mesh in which key `k` has the value `old`, and A and C serve it under a lease. */
 function leased(directives: Directives = {}, size = 3, replicationFactor = 3) {
   const scene = sceneWith(directives, size, replicationFactor)
   const { A, at, awaitLocal, C, keepReading, mesh, P } = scene
@@ -75,7 +76,7 @@ function leased(directives: Directives = {}, size = 3, replicationFactor = 3) {
 const pipelineOf = (requests: readonly (string | string[])[]): Buffer =>
   Buffer.concat(requests.map((words) => encodeRequest(typeof words === 'string' ? words.split(' ') : words)))
 
-test('1: a confirmed write is at the third copy before that answers a read', () => {
+test('1: an acknowledged write reaches the third copy before that copy serves a read', () => {
   const { A, at, awaitLocal, C, P, slow } = leased()
   slow(P, C)
   const reader = at(C)
@@ -86,7 +87,7 @@ test('1: a confirmed write is at the third copy before that answers a read', () 
   }
 })
 
-test('2 and 6: no reply shows a write that a holder still lacks', () => {
+test('2 and 6: no reply exposes a write that a lease holder still lacks', () => {
   const { A, at, awaitLocal, C, P, slow, world } = leased()
   slow(P, C)
   const [writer, last] = [at(P), at(C)]
@@ -134,7 +135,7 @@ test('3: a read that follows a forwarded read is not older than that one', () =>
   assert.deepEqual([client.take(), client.take()], [':100', NEW])
 })
 
-test('4: a subscriber finds at every node the write that a message announces', () => {
+test('4: a subscriber can read the write that a message announces on every node', () => {
   const { A, at, awaitLocal, C, P, slow } = leased({ 'notify-keyspace-events': 'Kg' })
   slow(P, C)
   const script = "redis.call('set', 'k', 'new') redis.call('publish', 'changed', 'k')"
@@ -171,7 +172,7 @@ test('5: cursors and the order of fields come from one copy', () => {
     for (const number of [A, C]) assert.equal(at(number).call(request), at(P).call(request), request)
 })
 
-test('7: a grant that arrives late is over when it arrives', () => {
+test('7: a delayed grant has already expired on arrival', () => {
   const { at, C, P, readersAt, slow, world } = leased()
   const [writer, read] = [at(P), readersAt(C, 60)]
   slow(P, C, 3 * LEASE_MS)
@@ -180,7 +181,7 @@ test('7: a grant that arrives late is over when it arrives', () => {
   assert.deepEqual(read(), [NEW])
 })
 
-test('7: a holder that freezes delays one write by one lease, and wakes up without it', () => {
+test('7: a frozen holder delays one write by one lease period, and resumes without the lease', () => {
   const { at, C, mesh, P, slow, timeOf, world } = leased()
   const [writer, reader] = [at(P), at(C)]
   world.pause(mesh.addresses[C]!)
@@ -194,7 +195,7 @@ test('7: a holder that freezes delays one write by one lease, and wakes up witho
   assert.equal(reader.take(), NEW)
 })
 
-test('8: a link that ends does not end the lease', () => {
+test('8: closing a link does not end the lease', () => {
   const { at, C, mesh, nodeOf, P, readersAt, world } = leased()
   const [writer, read] = [at(P), readersAt(C)]
   world.cut(mesh.addresses[P]!, mesh.addresses[C]!)
@@ -203,7 +204,7 @@ test('8: a link that ends does not end the lease', () => {
   assert.ok(!read().includes(OLD))
 })
 
-test('8: a holder that has refused a write answers no read of that key', () => {
+test('8: a holder that has refused a write serves no read of that key', () => {
   const { at, C, mesh, P, readersAt } = leased()
   const [writer, read] = [at(P), readersAt(C, 60)]
   mesh.nodes[C]!.node.eviction.settings.maxmemoryBytes = 1
@@ -211,7 +212,7 @@ test('8: a holder that has refused a write answers no read of that key', () => {
   assert.deepEqual(read(), [NEW])
 })
 
-test('9: a lease that lives on allows no read of a slot that has moved to another primary', () => {
+test('9: an unexpired lease allows no read of a slot that has moved to another primary', () => {
   const { A, at, awaitLocal, C, keepReading, mesh, nodeOf, P, slow, world } = leased({
     'replica-leases': 'yes',
   })
@@ -229,7 +230,7 @@ test('9: a lease that lives on allows no read of a slot that has moved to anothe
   awaitLocal(C, `GET ${stays}`)
 })
 
-test('10: with five copies, a new primary waits for a lease that the dead one has given to a node out of reach', () => {
+test('10: with five copies, a new primary waits out a lease that the dead primary granted to an unreachable node', () => {
   const { A, at, awaitLocal, C, mesh, P, readersAt, world } = leased({}, 5, 5)
   const [writer, read] = [at(A), readersAt(C)]
   world.setLinks({ latencyMsMin: 0.1, latencyMsMax: 0.2 })
@@ -247,7 +248,7 @@ test('10: with five copies, a new primary waits for a lease that the dead one ha
   assert.ok(!read().includes(OLD))
 })
 
-test('11: a copy that has missed writes answers only when it is repaired', () => {
+test('11: a replica that has missed writes serves reads only after repair', () => {
   const { at, awaitLocal, C, mesh, nodeOf, P, readersAt } = leased()
   const [writer, read] = [at(P), readersAt(C, 200)]
   // The batch is lost with the link, and its hint is dropped.
@@ -262,7 +263,7 @@ test('11: a copy that has missed writes answers only when it is repaired', () =>
   assert.equal(at(C).call('GET k'), NEW)
 })
 
-test('12: a key ends by the clock of the primary, if that of the holder is ahead or behind', () => {
+test("12: a key expires by the primary's clock, even if the holder's clock is ahead or behind", () => {
   for (const offsetMs of [2000, -2000]) {
     const { at, awaitLocal, C, mesh, P, world } = leased()
     world.stepWallClock(mesh.addresses[C]!, offsetMs)
@@ -276,7 +277,7 @@ test('12: a key ends by the clock of the primary, if that of the holder is ahead
   }
 })
 
-test('12: a key does not end at the holder while PERSIST is on its way', () => {
+test('12: a key does not expire on the holder while PERSIST is in flight', () => {
   const { at, awaitLocal, C, P, readersAt, slow, world } = leased()
   const [writer, read] = [at(P), readersAt(C)]
   writer.call('SET k new PX 1000')
@@ -288,7 +289,7 @@ test('12: a key does not end at the holder while PERSIST is on its way', () => {
   assert.deepEqual([read(), writer.take()], [[NEW], ':1'])
 })
 
-test('12: a slot in which keys expire all the time is read at a replica too', () => {
+test('12: a replica also serves a slot whose keys expire constantly', () => {
   const { A, at, awaitLocal, every, keepReading, mesh, P, timeOf, world } = sceneWith()
   mesh.up.forEach(grantEagerly)
   const writer = at(P)
@@ -300,7 +301,7 @@ test('12: a slot in which keys expire all the time is read at a replica too', ()
   assert.ok(timeOf(() => awaitLocal(A, 'GET {t}stays')) < 1500)
 })
 
-test('13: FLUSHALL and SWAPDB wait for the lease of a node that is out of reach', () => {
+test('13: FLUSHALL and SWAPDB wait out the lease of an unreachable node', () => {
   for (const request of ['FLUSHALL', 'FLUSHDB', 'SWAPDB 0 1']) {
     const { A, at, C, mesh, nodeOf, P, readersAt } = leased()
     const [writer, read] = [at(A), readersAt(C)]
@@ -311,7 +312,7 @@ test('13: FLUSHALL and SWAPDB wait for the lease of a node that is out of reach'
   }
 })
 
-test('14: the primary, which evicts, knows which keys are read at a replica', () => {
+test('14: eviction on the primary accounts for reads on replicas', () => {
   const { A, at, keepReading, P, world } = leased({ maxmemory: '100mb', 'maxmemory-policy': 'allkeys-lru' })
   const primary = at(P)
   primary.call('MSET hot 1 cold 1')
@@ -351,7 +352,7 @@ test('a lease is granted only while it saves more than it costs', () => {
   assert.equal(leases.count, 0)
 })
 
-test('replica-leases decides if replicas answer: by default only while the mesh is together', () => {
+test('replica-leases controls whether replicas serve reads: by default only in single-primary mode', () => {
   const cases: [Directives, boolean][] = [
     [{}, true],
     [{ 'replica-leases': 'no' }, false],
@@ -376,7 +377,7 @@ test('a read at QUORUM through a replica takes one round trip, and uses no lease
   assert.ok(waitMs > 40 && waitMs < 50, `${waitMs} ms`)
 })
 
-test('under troubles and with drifting clocks, no read at a replica is older than one at the primary', () => {
+test('under faults and clock drift, no replica read is staler than a read on the primary', () => {
   const reports = [1, 2].map((seed) => runLeases({ seed }))
   assert.deepEqual(
     reports.flatMap(({ violations }) => violations),

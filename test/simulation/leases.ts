@@ -1,9 +1,10 @@
 /*
- * Leases: runs of the data simulator in which most clients read at level ONE, so that replicas answer. The monotonic clocks of the
- * nodes run at different rates. Such a read must be as new as one of the primary:
+ * Data simulator runs in which clients mostly read at level ONE, so that replicas serve them under leases. The nodes'
+ * monotonic clocks run at different rates. A lease read must be as fresh as a read on the primary:
  *
- *   it misses no confirmed write, unless a primary that was replaced does not know it yet, and gives that answer too
- *   it misses no write that an earlier reply has shown, unless the primary has changed: its unconfirmed writes may be lost
+ * - It sees every acknowledged write, unless a deposed primary is still serving and would return the same stale value.
+ * - It sees every write that an earlier reply exposed, unless the primary has changed, which may lose uncommitted
+ *   writes.
  */
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
@@ -20,13 +21,13 @@ import type { Request, Workload } from './workload.ts'
 
 const SETUP_SALT = -13
 const CHAOS_MS = 8000
-/** Short troubles, because a lease is short: they begin and end while it is valid. */
+/** Leases are short, so faults must be short too in order to begin and end within one. */
 const BRIEF: Pacing = { gapMsMax: 1200, lastMsMin: 20, lastMsMax: 4000, pauseMsMax: 3000 }
 const KINDS: readonly TroubleKind[] = [...CHANGES, 'busy', 'frames', 'switch']
-/** What held-leases.ts allows for. */
+/** The clock rate difference that held-leases.ts tolerates. */
 const CLOCK_RATE_SPREAD = 0.02
 const KEYS = ['r1', 'd1', 'm1', 'c1', 'c2']
-/** For so long after a change, the former primary may still show a write that will be lost. */
+/** How long after a failover the old primary may still expose a write that will be lost. */
 const FAILOVER_MS = 3000
 
 export function runLeases(options: RunOptions): RunReport {
@@ -42,14 +43,14 @@ class MostlyReads implements Workload {
   readonly clients: Workload['clients']
   readonly firstRequests = []
   readonly lastRequests = KEYS.map(readOf)
-  /** The milliseconds in which a primary has served a key although it was replaced. */
+  /** Timestamps (whole milliseconds) at which a deposed primary was still serving a key. */
   readonly #replacedMs = new Set<number>()
-  /** When the primary or the term of a key has changed. */
+  /** Times at which the primary or term of a key changed. */
   readonly #changesMs: number[] = []
   readonly #isEager: boolean
   #values = 0
 
-  /** `isEager`: leases are granted also where they do not pay. */
+  /** With `isEager`, leases are granted even when they are not worth their cost. */
   constructor(isEager: boolean) {
     this.#isEager = isEager
     this.clients = [0, 0, 0, 0.1, 0.1, 0.5].map((writeShare) => ({
@@ -92,7 +93,7 @@ class MostlyReads implements Workload {
       !isWrite && replacedMs.some((ms) => ms + 1 >= invokedMs && ms <= returnedMs)
     const current = history.filter((operation) => !mayBeOld(operation))
     for (const [key, operations] of byKey(current.map((operation) => ({ ...operation, isOrdered: true })))) {
-      // The first bound of each type is about confirmed writes only.
+      // The first check of each key type considers acknowledged writes only.
       const missed = BOUNDS[key[0]!]![0]!(operations)
       found.push(missed && `${key}: at level ONE, ${missed}`)
       if (key[0] === 'c') found.push(this.#goesBack(operations))
@@ -100,7 +101,7 @@ class MostlyReads implements Workload {
     return { undecided, violations: [...violations, ...found.filter((text) => text !== undefined)] }
   }
 
-  /** The value of a counter says which of two replies is the newer one. */
+  /** Checks that reads are monotonic. A counter's value shows which of two replies is newer. */
   #goesBack(operations: readonly Operation[]): string | undefined {
     const done = operations.filter(({ outcome }) => outcome === 'done')
     const values = done.map(({ reply }) => (reply!.type === 'nil' ? 0 : Number(reply!.value)))

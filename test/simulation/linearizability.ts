@@ -1,19 +1,20 @@
 /*
- * Linearizability: searches an order of the operations, one at a time, that fits their times and all replies.
+ * Linearizability checker: searches for a sequential order of the operations that is consistent with their timestamps
+ * and replies.
  *
- * This is the search of Wing and Gong with the memory of Lowe. Choose an operation that may be next (no remaining
- * operation ended before it began), apply it to the model, and continue. A state that was already tried after the
- * same operations is skipped. Operations with an unknown outcome may be placed anywhere after their beginning, or
- * omitted. A fenced one (history.ts) may not be placed after an acknowledged write that began after its fence. Of equal
- * ones, the one that is fenced first goes first, which loses no solution.
+ * This is the Wing and Gong algorithm with Lowe's memoization. Pick an operation that may come next (no remaining
+ * operation returned before it was invoked), apply it to the model, and continue. Skip any state already reached with
+ * the same set of operations. An operation with an unknown outcome may be placed anywhere after its invocation, or
+ * omitted. If it is fenced (history.ts), it may not follow an acknowledged write that began after the fence. Among
+ * identical operations with unknown outcomes, the one fenced earliest is placed first, which excludes no solution.
  */
 import type { Operation } from './history.ts'
 
 export interface Model {
   readonly initial: string
   /**
-   * The state afterwards; undefined if the reply is impossible in this state. An operation with an unknown outcome
-   * has no reply.
+   * Returns the next state, or undefined if the reply is impossible in `state`. An operation with an unknown outcome
+   * has no reply to check.
    */
   step(state: string, operation: Operation): string | undefined
   /** Whether an operation with an unknown outcome can be omitted, because its effect would be invisible. */
@@ -25,12 +26,12 @@ export type Result = 'linearizable' | 'impossible' | 'undecided'
 export interface Judgement {
   readonly result: Result
   readonly steps: number
-  /** The operation that fits nowhere: the first to end among those missing in the longest order found. */
+  /** The operation that could not be placed: the earliest to return among those missing from the longest order found. */
   readonly stuckAt: Operation | undefined
 }
 
 const STEPS_MAX = 400_000
-/** Their replies do not show whether they changed the value. A resent one may change nothing now, and something later. */
+/** Writes whose reply does not show whether the value changed. A resent one may be a no-op now but have an effect later. */
 const BLIND_WRITES: ReadonlySet<string> = new Set(['SET', 'MSET', 'HSET', 'ZADD'])
 
 interface Frame {
@@ -106,7 +107,7 @@ class Search {
     return true
   }
 
-  /** The operations that may be next: those with a reply by their end, then the others. */
+  /** Collects the candidates for the next operation: completed ones by return time, then those with unknown outcomes. */
   #frame(state: string, taken: number): Frame {
     let firstEndMs = Number.POSITIVE_INFINITY
     let first: Operation | undefined
@@ -134,8 +135,8 @@ class Search {
       }
     }
     closed.sort((a, b) => this.#all[a]!.returnedMs - this.#all[b]!.returnedMs)
-    // An operation that is possible now and changes nothing can be placed here: every order with it at a later place
-    // stays valid. The exceptions are a blind write, and a write that would exclude a fenced operation.
+    // An operation that is valid now and changes nothing can be placed without branching, because any valid order that
+    // has it later stays valid. The exceptions are blind writes and writes that would exclude a fenced operation.
     const idle = closed.find((at) => {
       const operation = this.#all[at]!
       if (BLIND_WRITES.has(operation.words[0]!)) return false
@@ -150,7 +151,7 @@ class Search {
     return this.#all[at]!.fencedMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** When the latest acknowledged write began that is already placed. */
+  /** Invocation time of the latest acknowledged write placed so far. */
   #lastWriteMs(): number {
     const isPlacedWrite = ({ isWrite, outcome }: Operation, at: number): boolean =>
       isWrite && outcome === 'done' && this.#isDone[at] === 1

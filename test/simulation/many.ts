@@ -1,9 +1,9 @@
 /*
- * npm run sim -- ...: runs run.ts as a bundle, which takes two thirds of the time, and divides its seeds among
+ * Entry point of `npm run sim`. Bundles run.ts, which cuts the run time by a third, and distributes seeds across
  * processes.
  *
- *   --workers 2      number of parallel processes; they get the seeds in portions
- *   --slots 1024     instead of 16384: a run takes half as long, because most of its work is per slot, empty or not
+ *   --workers 2      number of parallel processes; seeds are assigned in batches
+ *   --slots 1024     instead of 16384; halves the run time, because most work is per slot, even for empty slots
  *
  * Nodes, rules and checks are the same as in run.ts.
  */
@@ -13,12 +13,12 @@ import { parseArgs } from 'node:util'
 import { ALL_SLOTS, bundleSources } from '../support/source-bundle.ts'
 import { mergedSummary, type Summary, sentenceOf } from './data-report.ts'
 
-/** The first 200 seeds of a process take twice as long as later ones, because the code is still being compiled. */
+/** Batches are large because JIT warm-up makes the first 200 seeds of a process take twice as long. */
 const PORTION_MAX = 2500
-/** All cores run seeds, so threads of the garbage collector would only add work. */
+/** All cores are busy running seeds, so GC threads would only add overhead. */
 const FLAGS = ['--single-threaded-gc', '--min-semi-space-size=64']
 
-/** Returns the output of the process, unless it goes to the own output. */
+/** Runs a child process. Returns its stdout if `captureOutput` is set; otherwise stdout is inherited. */
 function run(file: string, args: readonly string[], isHeard: boolean): Promise<string> {
   const child = spawn(process.execPath, [...FLAGS, file, ...args], {
     stdio: ['ignore', isHeard ? 'pipe' : 'inherit', 'inherit'],
@@ -34,7 +34,7 @@ function run(file: string, args: readonly string[], isHeard: boolean): Promise<s
   })
 }
 
-/** The last line of each portion is its summary as a record, and the one before is the same for readers. */
+/** The output of each batch ends with two summary lines: human-readable text, then JSON. */
 async function share(
   file: string,
   args: readonly string[],
@@ -49,7 +49,7 @@ async function share(
     while (next < first + count) {
       const from = next
       next = Math.min(from + portion, first + count)
-      // The last value of a repeated option counts.
+      // For a repeated option, the last value wins.
       const said = await run(file, [...args, '--from', `${from}`, '--seeds', `${next - from}`], true)
       const lines = said.trimEnd().split('\n')
       const summary = lines.pop()!

@@ -1,4 +1,7 @@
-/* Services of the membership library: messages, keys, data centres, heartbeats, events. Failures print their seed. */
+/*
+ * Tests the services of the membership library: messages, keys, data centers, heartbeats and events. Failures print
+ * their seed.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { RecordingSink } from '../support/in-process-gossip.ts'
@@ -17,7 +20,7 @@ import {
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
 
-seeded('messages to a member arrive whole and in order, whatever is lost', [1, 2], (seed) => {
+seeded('messages to a member arrive intact and in order despite packet loss', [1, 2], (seed) => {
   const sinks = Array.from({ length: 3 }, () => new RecordingSink())
   const membershipOf = (index: number) => ({ sink: sinks[index]! })
   const mesh = formed(seed, 3, { membershipOf, links: { lossRate: 0.2, duplicateRate: 0.1 } })
@@ -37,7 +40,7 @@ seeded('messages to a member arrive whole and in order, whatever is lost', [1, 2
   assert.equal(mesh.at(2).counters.userReceived, 100)
 })
 
-seeded('a message nobody can be sent is refused and counted', [1], (seed) => {
+seeded('an undeliverable message is refused and counted', [1], (seed) => {
   const mesh = formed(seed, 2)
   const one = mesh.at(0)
   assert.equal(one.send('nobody', '/inbox', '', Buffer.from('x')), false)
@@ -47,7 +50,7 @@ seeded('a message nobody can be sent is refused and counted', [1], (seed) => {
   assert.equal(one.counters.userSent, 0)
 })
 
-seeded('keys are rotated - install, use, remove - while the mesh goes on without a doubt', [1, 2], (seed) => {
+seeded('key rotation (install, use, remove) causes no member to be suspected', [1, 2], (seed) => {
   const [old, next] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)]
   const mesh = formed(seed, 6, { membership: { keys: [old] } })
   mesh.heard.length = 0
@@ -75,7 +78,7 @@ seeded('keys are rotated - install, use, remove - while the mesh goes on without
   }
 })
 
-seeded('a node with another key, no key, or another label cannot join', [1], (seed) => {
+seeded('a node with a different key, no key or a different label cannot join', [1], (seed) => {
   const membershipOf = (index: number) => {
     if (index === 3) return { keys: [new Uint8Array(32).fill(9)] }
     if (index === 4) return { keys: [] }
@@ -95,7 +98,7 @@ seeded('a node with another key, no key, or another label cannot join', [1], (se
 
 const rolesOf = (index: number): readonly string[] => [index < 4 ? 'dc-a' : 'dc-b', 'data']
 
-seeded('each data centre has a leader of its own, and both make one mesh', [1, 2], (seed) => {
+seeded('two data centers form one mesh, each with its own leader', [1, 2], (seed) => {
   const mesh = formed(seed, 8, { rolesOf })
   for (const index of others(8, -1)) {
     assert.equal(mesh.at(index).snapshot().leader, idOf(index < 4 ? 0 : 4))
@@ -107,7 +110,7 @@ seeded('each data centre has a leader of its own, and both make one mesh', [1, 2
 })
 
 seeded(
-  'a cut between data centres downs nobody; each goes on by itself and they meet again',
+  'a partition between data centers downs no member; each side continues and they merge afterwards',
   [1, 2],
   (seed) => {
     const mesh = formed(seed, 8, { rolesOf, seedsOf: () => [addressOf(0), addressOf(4)] })
@@ -126,7 +129,7 @@ seeded(
   },
 )
 
-seeded('a split inside a data centre is settled there, whatever the other one looks like', [1], (seed) => {
+seeded('a partition within a data center is resolved locally, regardless of the other data center', [1], (seed) => {
   const mesh = grown(seed, 8, { rolesOf, seedsOf: () => [addressOf(0), addressOf(4)] })
   const births = [0, 1, 2, 4, 5, 6, 7].map((index) => mesh.at(index).self.birth)
   mesh.partition([3], [0, 1, 2, 4, 5, 6, 7])
@@ -140,7 +143,7 @@ seeded('a split inside a data centre is settled there, whatever the other one lo
 })
 
 seeded(
-  'with heartbeats on, everyone beats to everyone, and SWIM looks at whoever falls silent',
+  'with heartbeats enabled, every member sends to every other, and SWIM probes any that go silent',
   [1, 2],
   (seed) => {
     const mesh = formed(seed, 5, { membership: { heartbeats: {} } })
@@ -164,7 +167,7 @@ seeded(
   },
 )
 
-seeded('heartbeats to a sample of the peers reach everyone in turn', [1], (seed) => {
+seeded('heartbeats to a sample of the peers eventually reach all of them', [1], (seed) => {
   const mesh = formed(seed, 9, { membership: { heartbeats: { sampleCount: 2 } } })
   mesh.world.runFor(60_000)
   for (const one of mesh.awake) {
@@ -173,7 +176,7 @@ seeded('heartbeats to a sample of the peers reach everyone in turn', [1], (seed)
   }
 })
 
-seeded('what a member says of itself reaches all, and nobody takes it for doubt', [1], (seed) => {
+seeded("a member's update about itself reaches all members and is not treated as a suspicion", [1], (seed) => {
   const mesh = formed(seed, 6)
   assert.equal(mesh.at(2).updateSelf({ meta: Buffer.from('zone=7') }), true)
   const metaAt = (index: number): string => textOf(mesh.at(index).life.swim.get(idOf(2))!.record.meta)
@@ -184,7 +187,7 @@ seeded('what a member says of itself reaches all, and nobody takes it for doubt'
 })
 
 seeded(
-  'a word of a member about itself that nobody heard is asked for after its next heartbeat',
+  "a member's lost update about itself is requested after its next heartbeat",
   [1, 2],
   (seed) => {
     const mesh = formed(seed, 3, { membership: { heartbeats: {} } })
@@ -199,7 +202,7 @@ seeded(
 )
 
 seeded(
-  'two processes with one id do not outbid each other: one of them is told that it lost',
+  'two processes with the same ID do not refute each other forever: one is notified that it lost',
   [1, 2],
   (seed) => {
     const mesh = formed(seed, 4)
@@ -217,7 +220,7 @@ seeded(
   },
 )
 
-test('a subscription ends by dispose and by Symbol.dispose, also from inside an event', () => {
+test('dispose and Symbol.dispose end a subscription, even from inside an event handler', () => {
   const mesh = new SimulatedMesh({ seed: 3, size: 0 })
   const one = mesh.start(0)
   const heard: string[] = []

@@ -1,6 +1,6 @@
 /*
- * Split and healed meshes: partitions, one-way links, blocked datagrams, loss. Virtual time; failures print their
- * seed.
+ * Tests membership under network faults and after healing: partitions, one-way links, blocked datagrams and packet
+ * loss. Runs in virtual time; failures print their seed.
  */
 import assert from 'node:assert/strict'
 import { PEKKO_DEFAULTS, type SplitBrainSettings } from '../../gossip/index.ts'
@@ -19,7 +19,10 @@ import {
   SimulatedMesh,
 } from './scenes.ts'
 
-/** Splits the mesh for a minute: exactly the survivors stay members, and the others rejoin as new incarnations. */
+/**
+ * Partitions the mesh for a minute. Exactly the survivors must stay members, and the others must rejoin with new
+ * generations.
+ */
 function checkSplit(
   mesh: SimulatedMesh,
   survivors: readonly number[],
@@ -43,7 +46,7 @@ function checkSplit(
   }
 }
 
-/** With heartbeats, as in every node: all members notice a cut-off member at once, and not one after the other. */
+/** Enables heartbeats, as real nodes do, so that all members detect a partitioned member at the same time. */
 const beating = (seed: number, size: number, splitBrain = PEKKO_DEFAULTS): SimulatedMesh => {
   return grown(seed, size, { membership: { heartbeats: {}, splitBrain } })
 }
@@ -54,7 +57,7 @@ const settings = (changes: Partial<SplitBrainSettings>): SplitBrainSettings => (
 })
 
 seeded(
-  'keep-majority: two give up against three, and come back as new lives after healing',
+  'keep-majority: a minority of two downs itself against three, and rejoins with new generations after healing',
   // Seeds 12 and 18: one of two lost nodes was declared dead long after the other, and the larger side considered
   // that unstable.
   [1, 2, 12, 18],
@@ -64,25 +67,25 @@ seeded(
   },
 )
 
-seeded('keep-majority: of an even split the side of the lowest address stays', [1, 2], (seed) => {
+seeded('keep-majority: in an even partition, the side with the lowest address survives', [1, 2], (seed) => {
   checkSplit(beating(seed, 4), [0, 3], [1, 2], [0, 3])
 })
 
 seeded(
-  'keep-majority: of three sides none has the majority; all give up, and one mesh comes of it',
+  'keep-majority: three sides without a majority all down themselves, then form one mesh',
   [1],
   (seed) => {
     checkSplit(beating(seed, 6), [], [0, 1], [2, 3], [4, 5])
   },
 )
 
-seeded('keep-oldest: the side of the oldest stays, though it is the smaller one', [1], (seed) => {
+seeded('keep-oldest: the side with the oldest member survives, even if it is smaller', [1], (seed) => {
   const mesh = beating(seed, 5, settings({ strategy: 'keep-oldest' }))
   checkSplit(mesh, [0, 1], [0, 1], [2, 3, 4])
 })
 
 seeded(
-  'static-quorum: the side that has the quorum stays, and where none has it nobody does',
+  'static-quorum: the side with a quorum survives, and no side does if none has one',
   [1],
   (seed) => {
     const splitBrain = settings({ strategy: 'static-quorum', quorumSize: 3 })
@@ -91,12 +94,12 @@ seeded(
   },
 )
 
-seeded('down-all: everyone gives up and founds a new mesh', [1], (seed) => {
+seeded('down-all: all members down themselves and bootstrap a new mesh', [1], (seed) => {
   const mesh = beating(seed, 4, settings({ strategy: 'down-all' }))
   checkSplit(mesh, [], [0, 1], [2, 3])
 })
 
-seeded('lease-majority: exactly one side of an even split gets the lease', [1, 2], (seed) => {
+seeded('lease-majority: exactly one side of an even partition gets the lease', [1, 2], (seed) => {
   const splitBrain = settings({ strategy: 'lease-majority' })
   let register: MemoryLease | undefined
   const membershipOf = () => ({
@@ -127,7 +130,7 @@ seeded('lease-majority: exactly one side of an even split gets the lease', [1, 2
   awaitWhole(mesh, mesh.awake.length, 120_000)
 })
 
-seeded('a split that heals before the deadline costs nobody anything', [1, 2], (seed) => {
+seeded('a partition that heals before the deadline downs no member', [1, 2], (seed) => {
   const mesh = grown(seed, 10)
   const births = birthsOf(mesh, [0, 3, 5, 9])
   mesh.partition([0, 1, 2, 3], [4, 5, 6, 7, 8, 9])
@@ -140,7 +143,7 @@ seeded('a split that heals before the deadline costs nobody anything', [1, 2], (
 })
 
 seeded(
-  'two that do not hear each other, in either or one direction, are vouched for by others',
+  'indirect probes keep two members alive when the link between them fails in one or both directions',
   [1, 2],
   (seed) => {
     const mesh = grown(seed, 6)
@@ -153,7 +156,7 @@ seeded(
   },
 )
 
-seeded('a member that only one other reaches may cost a place or two, never the mesh', [1, 2, 3], (seed) => {
+seeded('a member reachable from only one peer gets at most two members downed, never the whole mesh', [1, 2, 3], (seed) => {
   const mesh = grown(seed, 6)
   const births = birthsOf(mesh, [0, 1, 2, 3, 4, 5])
   for (const index of [0, 1, 2, 3]) mesh.cut(index, 5)
@@ -176,7 +179,7 @@ seeded(
     awaitThat(mesh, 'both sides know', () =>
       [0, 1, 2].every((each) => isSilent(3, each) && isSilent(each, 3)),
     )
-    // As operators would do on both sides of a split.
+    // As operators would do on both sides of a partition.
     mesh.at(0).life.agreement.down([idOf(3)])
     mesh.at(3).life.agreement.down([idOf(1), idOf(2)])
     const hasRemoved = (by: number, of: number): boolean =>
@@ -187,7 +190,7 @@ seeded(
   },
 )
 
-seeded('of two meshes without data, one joins the other when they meet', [1, 2, 3], (seed) => {
+seeded('when two meshes without data meet, one joins the other', [1, 2, 3], (seed) => {
   const seedsOf = (index: number) => [addressOf(index < 3 ? 0 : 3)]
   const mesh = new SimulatedMesh({ seed, size: 6, seedsOf })
   mesh.world.runFor(20_000)
@@ -201,7 +204,7 @@ seeded('of two meshes without data, one joins the other when they meet', [1, 2, 
 })
 
 seeded(
-  'where datagrams are blocked and streams are not a member stays, marked and counted',
+  'a member reachable by streams but not datagrams stays in the mesh, and is flagged and counted',
   [1, 2],
   (seed) => {
     const mesh = grown(seed, 5)
@@ -248,7 +251,7 @@ seeded(
   },
 )
 
-seeded('a member that changes stays marked while no datagram reaches it', [1, 2], (seed) => {
+seeded('an updated member stays flagged while no datagram reaches it', [1, 2], (seed) => {
   const mesh = grown(seed, 3)
   for (const index of [0, 1]) {
     mesh.world.setLink(addressOf(index), addressOf(2), { areDatagramsBlocked: true })
@@ -270,7 +273,7 @@ seeded('a member that changes stays marked while no datagram reaches it', [1, 2]
   )
 })
 
-seeded('10 % loss kills nobody, 30 % loss evicts nobody', [1, 2, 3], (seed) => {
+seeded('no member is declared dead at 10% packet loss or evicted at 30%', [1, 2, 3], (seed) => {
   for (const [size, lossRate] of [
     [5, 0.1],
     [20, 0.1],
@@ -291,7 +294,7 @@ seeded('10 % loss kills nobody, 30 % loss evicts nobody', [1, 2, 3], (seed) => {
 })
 
 seeded(
-  'a mesh forms, loses a member and takes it back while a fifth of everything is lost',
+  'a mesh forms, loses a member and readmits it at 20% packet loss',
   [1, 2],
   (seed) => {
     const links = { lossRate: 0.2, duplicateRate: 0.1, latencyMsMin: 1, latencyMsMax: 80 }
@@ -304,7 +307,7 @@ seeded(
   },
 )
 
-seeded('sealed packets with flipped bits, doubled and late, change nothing', [1], (seed) => {
+seeded('corrupted, duplicated and delayed encrypted packets change nothing', [1], (seed) => {
   const links = { corruptRate: 0.2, duplicateRate: 0.2, latencyMsMax: 100 }
   const mesh = grown(seed, 6, { links, membership: { keys: [new Uint8Array(32).fill(7)] } })
   mesh.world.runFor(120_000)
@@ -314,7 +317,7 @@ seeded('sealed packets with flipped bits, doubled and late, change nothing', [1]
   assert.ok(dropped.sealed > 0 && dropped.replayed > 0, JSON.stringify(dropped))
 })
 
-seeded('links clogged one by one and cleared in another order leave the mesh whole', [1, 2, 3], (seed) => {
+seeded('the mesh stays intact when links are clogged one by one and cleared in a different order', [1, 2, 3], (seed) => {
   const mesh = grown(seed, 7)
   const { rng } = mesh.world
   const order = Array.from({ length: 7 }, (_, index) => [rng.random(), index] as const).sort()

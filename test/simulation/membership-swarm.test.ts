@@ -1,6 +1,7 @@
 /*
- * Random faults for random meshes, from new seeds each time: crashes, restarts, pauses, splits, loss, skewed clocks.
- * At most one side survives each split, and after the faults the mesh is complete. SEED=... replays a failed run.
+ * Injects random faults into random meshes, with new seeds on each run: crashes, restarts, pauses, partitions, packet
+ * loss and clock skew. At most one side survives each partition, and the mesh is complete after the faults. SEED=...
+ * replays a failed run.
  */
 import assert from 'node:assert/strict'
 import type { Membership } from '../../gossip/index.ts'
@@ -106,5 +107,5 @@ function run(seed: number): void {
   for (let index = 0; index < size; index++) assert.equal(mesh.at(index).self.id, idOf(index))
 }
 
-seeded('a mesh that has seen every trouble is one mesh in the end', SEEDS_FIXED, run)
-seeded('so it is from seeds nobody has seen', freshSeeds(SEEDS_FRESH), run)
+seeded('members converge to one mesh after all faults', SEEDS_FIXED, run)
+seeded('members converge to one mesh with new random seeds', freshSeeds(SEEDS_FRESH), run)

@@ -44,7 +44,7 @@ seeded('3, 10 and 100 members form a mesh with one leader and an up-number for e
 })
 
 seeded(
-  'a mesh begins wherever it is started: all at once, and without the first seed at first',
+  'a mesh forms when all nodes start simultaneously, and when the first seed node starts late',
   [1],
   (seed) => {
     formed(seed, 20, { startsPerSecond: 1000 })
@@ -59,9 +59,9 @@ seeded(
 
 // Guards gossip/seeking.ts, `isOver`, and its use in gossip/membership.ts: a mesh without a member that is up can admit
 // no node, so the nodes that wait for it must forget it.
-test('restarted nodes found a new mesh if only a dead newcomer is left of the old one', () => {
+test('restarted nodes bootstrap a new mesh if only a dead joining member remains of the old one', () => {
   const mesh = formed(1, 3)
-  // While a member is frozen, the leader neither moves a newcomer up nor removes a member.
+  // While a member is frozen, the leader neither promotes a joining member to up nor removes a member.
   mesh.pause(1)
   mesh.start(3)
   const knowsNewcomer = (index: number) => () => mesh.at(index).life.agreement.state.members.has(idOf(3))
@@ -91,7 +91,7 @@ test('a member that was removed while it was frozen does not win a tie against t
 })
 
 // Guards `removalsAfter` in gossip/seeking.ts.
-test('a member that was frozen while its mesh was founded again has to join as a new member', () => {
+test('a member that was frozen while its mesh was re-bootstrapped must join as a new member', () => {
   const mesh = formed(1, 3)
   const [birth] = birthsOf(mesh, [1])
   mesh.pause(1)
@@ -105,7 +105,7 @@ test('a member that was frozen while its mesh was founded again has to join as a
 })
 
 seeded(
-  'a crash is suspected, dead, downed, removed and evicted at everyone, in this order',
+  'every node sees a crashed member as suspected, dead, downed, removed and evicted, in that order',
   [1, 2],
   (seed) => {
     for (const size of [3, 10]) {
@@ -134,7 +134,7 @@ seeded(
   },
 )
 
-seeded('a member that is downed while it is suspected is dead first, at everyone', [1, 2], (seed) => {
+seeded('every node reports a suspected member as dead before reporting it as downed', [1, 2], (seed) => {
   const mesh = formed(seed, 5)
   mesh.heard.length = 0
   mesh.crash(2)
@@ -149,7 +149,7 @@ seeded('a member that is downed while it is suspected is dead first, at everyone
   }
 })
 
-seeded('the leader crashes: the next one takes over, removes it and lets newcomers in', [1, 2], (seed) => {
+seeded('when the leader crashes, the next one takes over, removes it and admits new members', [1, 2], (seed) => {
   const mesh = formed(seed, 5, { seedsOf: () => [addressOf(0), addressOf(1)] })
   mesh.crash(0)
   awaitWhole(mesh, mesh.awake.length, 60_000)
@@ -179,7 +179,7 @@ seeded('a leaving member is removed without suspicion, and learns of its removal
 })
 
 seeded(
-  'the way out takes less than a second, for the leader too: of two, of three and of ten',
+  'leaving takes less than a second, even for the leader, in meshes of 2, 3 and 10',
   [1, 2, 3],
   (seed) => {
     for (const size of [2, 3, 10]) {
@@ -195,7 +195,7 @@ seeded(
   },
 )
 
-seeded('all leave at the same time, and nobody waits for those that were faster', [1, 2, 3, 4, 5], (seed) => {
+seeded('when all members leave simultaneously, none waits for members that have already left', [1, 2, 3, 4, 5], (seed) => {
   for (const size of [2, 3, 5]) {
     const mesh = formed(seed, size)
     mesh.world.runFor(seed * 370)
@@ -204,7 +204,7 @@ seeded('all leave at the same time, and nobody waits for those that were faster'
   }
 })
 
-seeded('the last one leaves, and a mesh of one is founded anew', [1], (seed) => {
+seeded('the last member can leave, and a new single-node mesh can be bootstrapped', [1], (seed) => {
   const mesh = formed(seed, 1)
   mesh.at(0).leave()
   awaitThat(mesh, 'it has left', () => !mesh.at(0).isRunning)
@@ -213,7 +213,7 @@ seeded('the last one leaves, and a mesh of one is founded anew', [1], (seed) => 
   awaitWhole(mesh, 1, 10_000)
 })
 
-seeded('a process that restarts at once is a new life for all, its former one removed', [1, 2, 3], (seed) => {
+seeded('an immediately restarted process joins as a new generation, and the old one is removed', [1, 2, 3], (seed) => {
   for (const size of [3, 10]) {
     const mesh = formed(seed, size)
     for (const index of [1, 0]) {
@@ -229,7 +229,7 @@ seeded('a process that restarts at once is a new life for all, its former one re
 })
 
 seeded(
-  'a node that comes back after it was removed is alive and up again under a higher birth',
+  'a removed node that returns is alive and up again with a higher generation',
   [1, 2],
   (seed) => {
     const mesh = formed(seed, 5)
@@ -245,7 +245,7 @@ seeded(
   },
 )
 
-seeded('all but one restart in the same instant, and the mesh is whole again', [1, 2, 3], (seed) => {
+seeded('the mesh recovers when all but one member restart simultaneously', [1, 2, 3], (seed) => {
   for (const survivor of [0, 5]) {
     const mesh = formed(seed, 10, { seedsOf: () => [addressOf(0), addressOf(5)] })
     for (const index of others(10, survivor)) mesh.start(index)
@@ -253,7 +253,7 @@ seeded('all but one restart in the same instant, and the mesh is whole again', [
   }
 })
 
-seeded('all but one crash, lie dead for a while and then restart at once', [1, 2, 3], (seed) => {
+seeded('the mesh recovers when all but one member crash, stay down and then restart simultaneously', [1, 2, 3], (seed) => {
   const mesh = formed(seed, 10, { seedsOf: () => [addressOf(0), addressOf(5)] })
   for (const index of others(10, 5)) mesh.crash(index)
   mesh.world.runFor(seed * 5000)
@@ -261,7 +261,7 @@ seeded('all but one crash, lie dead for a while and then restart at once', [1, 2
   awaitWhole(mesh, 10, 120_000)
 })
 
-seeded('a rolling restart never costs the mesh its agreement', [1, 2], (seed) => {
+seeded('a rolling restart never breaks membership agreement', [1, 2], (seed) => {
   const mesh = formed(seed, 6, { seedsOf: () => [addressOf(0), addressOf(1), addressOf(2)] })
   for (let index = 0; index < 6; index++) {
     mesh.at(index).leave()
@@ -272,7 +272,7 @@ seeded('a rolling restart never costs the mesh its agreement', [1, 2], (seed) =>
   assert.equal(count(mesh, 'peer_dead', 'member_downed', 'self_downed'), 0)
 })
 
-seeded('a pause of five seconds is refuted and costs nobody its place', [1, 2, 3], (seed) => {
+seeded('suspicion after a five-second pause is refuted, and no member is removed', [1, 2, 3], (seed) => {
   for (const size of [3, 10]) {
     const mesh = formed(seed, size)
     mesh.heard.length = 0
@@ -288,7 +288,7 @@ seeded('a pause of five seconds is refuted and costs nobody its place', [1, 2, 3
   }
 })
 
-seeded('a process that stood still until it was evicted comes back as somebody new', [1, 2], (seed) => {
+seeded('a process that was paused until it was evicted rejoins as a new member', [1, 2], (seed) => {
   const mesh = formed(seed, 5)
   const { birth } = mesh.at(3).self
   mesh.pause(3)
@@ -321,7 +321,7 @@ seeded('a node that must not join again stops sending when the mesh has removed 
   assert.equal(mesh.isWhole, true)
 })
 
-seeded('calendars that are minutes apart, drift and jump disturb nobody', [1, 2], (seed) => {
+seeded('wall clocks that are minutes apart, drift and jump do not affect membership', [1, 2], (seed) => {
   const offsetsMs = [0, 300_000, -300_000, 60_000, -3_600_000, 90_000]
   const skewOf = (index: number) => ({ offsetMs: offsetsMs[index % 6]!, driftPpm: 50 * index })
   const mesh = formed(seed, 6, { skewOf })
@@ -339,7 +339,7 @@ seeded('calendars that are minutes apart, drift and jump disturb nobody', [1, 2]
   assert.equal(count(mesh, 'id_conflict'), 0)
 })
 
-seeded('a clock that is set by a minute while its node runs makes nobody doubt it', [1, 2], (seed) => {
+seeded('a one-minute clock step on a running node does not get it suspected', [1, 2], (seed) => {
   for (const byMs of [60_000, -60_000]) {
     const mesh = formed(seed, 3, { membership: { keys: [Buffer.alloc(32, 7)] } })
     mesh.heard.length = 0
@@ -350,7 +350,7 @@ seeded('a clock that is set by a minute while its node runs makes nobody doubt i
 })
 
 seeded(
-  'whose calendar went back minutes after its burial is reborn once, above the life that is buried',
+  'a node whose clock went back minutes after its removal rejoins once, above the removed generation',
   [1, 2],
   (seed) => {
     const mesh = formed(seed, 5)
@@ -374,7 +374,7 @@ seeded(
   },
 )
 
-seeded('one seed is one run, and another seed another', [7], (seed) => {
+seeded('the same seed reproduces the same run, and a different seed gives a different run', [7], (seed) => {
   const hashOf = (each: number): number => {
     const mesh = new SimulatedMesh({ seed: each, size: 10, links: { lossRate: 0.05, duplicateRate: 0.02 } })
     mesh.world.at(12_000, () => mesh.crash(3))
@@ -388,7 +388,7 @@ seeded('one seed is one run, and another seed another', [7], (seed) => {
   assert.notEqual(hashOf(seed + 1), first)
 })
 
-test('a mesh that starts with all members is complete at once and behaves like one that grew', () => {
+test('a mesh initialized with all members is complete immediately and behaves like one that grew', () => {
   const mesh = new SimulatedMesh({ seed: 1, size: 30, isGrown: true })
   assert.equal(mesh.isWhole, true)
   mesh.world.runFor(20_000)

@@ -1,25 +1,26 @@
 /*
- * Membership figures: detection, spread, traffic and speed by size; false deaths by loss and pause.
+ * Measures the membership protocol: failure detection, dissemination, traffic and simulation speed by mesh size, and
+ * false positives under packet loss and pauses.
  *
- * Every figure comes from one seeded run in virtual time, so it can be reproduced; only `speed` depends on the
- * machine. Checks run every 100 ms, so times can be too long by that much.
+ * Each result comes from one seeded run in virtual time and is reproducible; only `speed` depends on the machine.
+ * Conditions are polled every 100 ms, so times may be overstated by that much.
  */
 import { type Membership, MembersPool } from '../../gossip/index.ts'
 import { addressOf, idOf, SimulatedMesh } from '../support/simulated-mesh.ts'
 
 const STEP_MS = 100
 const STEADY_FROM_MS = 30_000
-/** Long enough for a comparison of digests, which a thousand members do every three minutes. */
+/** Long enough to include a digest exchange, which happens every three minutes with 1,000 members. */
 const STEADY_FOR_MS = 180_000
 const LIMIT_MS = 300_000
 
 export interface SizeFigures {
   readonly size: number
   readonly seed: number
-  /** The time from the crash until all members consider it dead, and until all have removed it. */
+  /** Time from a crash until all members consider the node dead, and until all have removed it. */
   readonly crashKnownMs: number
   readonly crashRemovedMs: number
-  /** The time from the start of a process until all members list it as alive, and until all have it as up. */
+  /** Time from process start until all members list the node as alive, and until all list it as up. */
   readonly joinKnownMs: number
   readonly joinUpMs: number
   /** Traffic that each idle member sends per second. */
@@ -68,7 +69,7 @@ export function measureSize(size: number, seed: number): SizeFigures {
   }
 }
 
-/** Adds to a count of milliseconds; Infinity if it does not happen within five minutes. */
+/** Returns `countedMs` plus the time until the condition holds, or Infinity if that takes over five minutes. */
 function timeUntil(mesh: SimulatedMesh, countedMs: number, isSo: () => boolean): number {
   const startMs = mesh.world.nowMs
   const hasCome = mesh.world.runUntil(isSo, LIMIT_MS, STEP_MS)
@@ -98,22 +99,22 @@ export interface TroubleFigures {
   readonly probesFailed: number
   readonly suspicions: number
   readonly refutations: number
-  /** How often a member considered a living one dead. */
+  /** Number of times a live member was declared dead. */
   readonly falseDeaths: number
-  /** Living members that were downed, removed or evicted. */
+  /** Live members that were downed, removed or evicted. */
   readonly falseEvictions: number
   /** The longest suspicion before it was refuted. */
   readonly suspicionMsMax: number
 }
 
-/** A mesh of `size` whose links lose datagrams, for some minutes. */
+/** Runs a mesh with datagram loss on every link. */
 export function measureLoss(size: number, lossRate: number, minutes: number, seed: number): TroubleFigures {
   const mesh = new SimulatedMesh({ seed, size, isGrown: true, links: { lossRate }, pool: new MembersPool() })
   mesh.world.runFor(minutes * 60_000)
   return troubleOf(mesh, seed)
 }
 
-/** A mesh of `size` in which one process is paused for a while. */
+/** Runs a mesh in which one process is paused for `pauseMs`. */
 export function measurePause(size: number, pauseMs: number, seed: number): TroubleFigures {
   const mesh = new SimulatedMesh({ seed, size, isGrown: true, pool: new MembersPool() })
   const index = 1 + mesh.world.rng.below(size - 1)

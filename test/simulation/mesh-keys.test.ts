@@ -1,5 +1,6 @@
 /*
- * Whole nodes with edge keys, with certificates and with compressed links. The simulated wires have no TLS; all else is the same.
+ * Tests full nodes with edge keys, certificates and compressed links. Simulated sockets have no TLS; everything else is
+ * as in production.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -79,7 +80,7 @@ test('busy notices reach a node with an edge key', () => {
   assert.ok(edge.mesh.busy.isBusy(data.mesh.settings.id))
 })
 
-test('a version of a catalog or of the order of databases that is far ahead of the clock is refused', () => {
+test('a catalog or database order version far ahead of the clock is refused', () => {
   const mesh = threeNodes()
   const [sender, receiver] = [mesh.up[0]!, mesh.up[1]!]
   const order = Buffer.from([...Array(16).keys()].reverse())
@@ -99,7 +100,7 @@ test('a version of a catalog or of the order of databases that is far ahead of t
   )
 })
 
-test('with tls-cluster the keys of datagrams travel over the links, also after a restart, and plain ones are dropped', () => {
+test('with tls-cluster, datagram keys are exchanged over links, even after a restart, and plaintext datagrams are dropped', () => {
   const mesh = threeNodes({ 'tls-cluster': 'yes' })
   mesh.crash(2, false)
   mesh.world.runFor(1000)
@@ -116,7 +117,7 @@ test('with tls-cluster the keys of datagrams travel over the links, also after a
   )
 })
 
-test('a link compresses each long value alone: in requests, replies, effects and whole entries', (context) => {
+test('a link compresses each large value separately in requests, replies, effects and full entries', (context) => {
   const units: string[] = []
   const real = zlib.deflateRawSync
   context.mock.method(zlib, 'deflateRawSync', (bytes: Buffer) => {

@@ -1,8 +1,8 @@
 /*
- * Models: how each type of key behaves if operations run one at a time: the next state after a command, and whether a
- * reply is possible in a state.
+ * Sequential models for the linearizability checker. Each gives the state after a command and decides whether a reply
+ * is possible in a given state.
  *
- * A state is a short text, so that states can be compared. The first letter of a key names its type.
+ * States are short strings, so they are easy to compare. The first letter of a key selects its model.
  */
 import type { Reply } from '../support/reply.ts'
 import type { Operation } from './history.ts'
@@ -11,7 +11,7 @@ import type { Model } from './linearizability.ts'
 /** The state of a missing key. */
 const NONE = ''
 
-/** The text of a reply; undefined if there was none. A missing key reads as the empty text. */
+/** Returns the reply as a string: empty for a missing key, undefined for an error or no reply. */
 function resultOf(reply: Reply | undefined): string | undefined {
   if (reply === undefined || reply.type === 'error') return undefined
   if (reply.type === 'nil' || reply.type === 'null') return NONE
@@ -28,7 +28,7 @@ function removed(state: string, operation: Operation): string | undefined {
   return fits(operation, state === NONE ? '0' : '1') ? NONE : undefined
 }
 
-/** SET, with or without NX, GET and DEL. Values are never written twice and do not expire. */
+/** Models SET (with or without NX), GET and DEL. Values are unique and do not expire. */
 export const register: Model = {
   initial: NONE,
   step(state, operation) {
@@ -41,18 +41,15 @@ export const register: Model = {
     if (name === 'GET') return fits(operation, state) ? state : undefined
     return removed(state, operation)
   },
-  // An unread value was either not written or overwritten, which look the same; with DEL the time of its existence is
-  // visible.
+  // If a value is never read, "not written" and "overwritten" are indistinguishable. That does not hold with DEL, whose
+  // reply reveals whether the key existed.
   isIdle(operation, all) {
     if (operation.words[0] !== 'SET' || all.some(({ words }) => words[0] === 'DEL')) return false
     return !all.some(({ reply, words }) => words[0] === 'GET' && resultOf(reply) === operation.words[2])
   },
 }
 
-/**
- * SET with PX, GET and DEL: a value may disappear at any time after its write, because clocks differ, but never comes
- * back.
- */
+/** Models SET with PX, GET and DEL. Because clocks differ, a value may expire at any time, but it never reappears. */
 export const mortal: Model = {
   initial: NONE,
   step(state, operation) {
@@ -91,7 +88,7 @@ export const set: Model = {
   },
 }
 
-/** RPUSH of values that are never pushed twice, LPOP, LRANGE of all: a queue. */
+/** Models a queue: RPUSH of unique values, LPOP, and LRANGE over the whole list. */
 export const list: Model = {
   initial: NONE,
   step(state, operation) {
@@ -115,7 +112,7 @@ function listed(reply: Reply | undefined): string {
     : reply.value.map(({ value }) => value as string).join(',')
 }
 
-/** HSETNX and HGET: fields that are set once. */
+/** Models HSETNX and HGET. */
 export const firsts: Model = {
   initial: NONE,
   step(state, operation) {
@@ -131,7 +128,7 @@ export const firsts: Model = {
   },
 }
 
-/** HSET, HDEL, HGETALL, or ZADD, ZREM, ZRANGE with scores: names with a value each. */
+/** Models a map: HSET, HDEL and HGETALL, or ZADD, ZREM and ZRANGE WITHSCORES. */
 function named(put: string, drop: string): Model {
   return {
     initial: NONE,

@@ -1,6 +1,7 @@
 /*
- * What a client can observe is that of the whole mesh: subscribers, keyspace events, clients, slow requests, monitors and
- * statistics. The client that looks is at a replica, with either placement. Others are at a standby and at edge nodes.
+ * Tests that clients observe mesh-wide state: subscribers, keyspace events, client lists, the slow log, monitors and
+ * statistics. The observing client connects to a replica, in both placement modes. Other clients connect to a standby
+ * and to edge nodes.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -17,10 +18,10 @@ const AT_ONCE_MS = 100
 class Scene {
   readonly mesh: DataMesh
   readonly edges: EdgeNodes
-  /** Of the key `k`. */
+  /** The primary of key `k`. */
   readonly primary: DataNode
   readonly replica: DataNode
-  /** Data nodes first. With `together` one of them stands by. */
+  /** Data nodes come first. In single-primary mode, one of them is a standby. */
   readonly nodes: DataNode[]
   #clientCount = 0
 
@@ -91,7 +92,7 @@ class Client {
     scene.until(() => isOpen)
   }
 
-  /** One pipeline. A `~` stands for a space within a word. */
+  /** Sends one pipeline. A `~` stands for a space within an argument. */
   send(...requests: string[]): void {
     const words = requests.map((request) => request.split(' ').map((word) => word.replaceAll('~', ' ')))
     this.#wire.write(Buffer.concat(words.map(encodeRequest)))
@@ -115,7 +116,7 @@ class Client {
     return String(this.ask(request, limitMs).value)
   }
 
-  /** The last word of each message so far. */
+  /** The last element of each message received so far. */
   messages(): string[] {
     return this.replies.splice(0).map((reply) => String(elementsOf(reply).at(-1)!.value))
   }
@@ -263,7 +264,7 @@ withEitherPlacement('PUBSUB, PUBLISH and SPUBLISH count the subscribers of all n
   )
 })
 
-test('subscribers count until their node dies, and a node that restarts learns those of the others', () => {
+test("subscribers are counted until their node dies, and a restarted node receives its peers' counts", () => {
   const scene = new Scene('together')
   const { mesh } = scene
   scene.atEach('SUBSCRIBE news')
@@ -414,7 +415,7 @@ withEitherPlacement('SLOWLOG names the client of requests that have only just ru
   const address = /addr=(\S+)/.exec(client.text('CLIENT INFO'))![1]
   const { slowLog } = scene.primary.node.state
   for (const operator of scene.atEach()) {
-    // The operator asks at many moments: before the requests run, before their client is known, and after that.
+    // Query at many points in time: before the requests run, before their client is known, and afterwards.
     for (let delayMs = 0; delayMs < 3; delayMs += 0.25) {
       slowLog.thresholdUs = 0
       client.send(...Array<string>(200).fill('SET k v'))
@@ -430,7 +431,7 @@ withEitherPlacement('SLOWLOG names the client of requests that have only just ru
   slowLog.thresholdUs = -1
 })
 
-test('SLOWLOG names no node as the client when the coordinator is silent', () => {
+test('SLOWLOG does not report a node as the client when the coordinator is unresponsive', () => {
   const scene = new Scene('together')
   const { slowLog } = scene.primary.node.state
   const operator = scene.connect(
@@ -560,7 +561,7 @@ withEitherPlacement(
   },
 )
 
-test('a frozen node delays one command by a second at most, and no count at all', () => {
+test('a frozen node delays one command by at most a second, and never delays counts', () => {
   const scene = new Scene('together')
   const standby = scene.mesh.up.find(({ mesh }) => !mesh.roles.owns(0))!
   scene.atEach('CLIENT SETNAME listener', 'SUBSCRIBE news')
@@ -583,7 +584,7 @@ test('a frozen node delays one command by a second at most, and no count at all'
   assert.equal(scene.connect(standby).call('PUBSUB NUMSUB later'), '["later", :1]')
 })
 
-test('a peer cannot run other commands by the verb for clients and slow requests', () => {
+test('a peer cannot run other commands through the verb for CLIENT and SLOWLOG queries', () => {
   const scene = new Scene('together')
   const { pool } = scene.replica.mesh
   const outcomes: string[] = []

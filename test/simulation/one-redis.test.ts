@@ -1,5 +1,6 @@
 /*
- * A mesh that is together, seen through a replica and a standby: the order of pipelines, PUBLISH, transactions and WAIT.
+ * Tests that a mesh in single-primary mode behaves like one Redis when accessed through a replica or a standby:
+ * pipeline ordering, PUBLISH, transactions and WAIT.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -46,7 +47,7 @@ class Client {
     this.#wire.write(Buffer.concat(words.map((one) => encodeRequest(one))))
   }
 
-  /** Fewer if the connection is closed. */
+  /** Returns the next `count` replies, or fewer if the connection is closed. */
   take(count: number): string[] {
     runUntil(this.#mesh, `${count} replies`, () => this.replies.length >= count || this.isClosed, 1)
     return this.replies.splice(0, count).map((reply) => show(reply, 10_000))
@@ -80,7 +81,7 @@ function rolesIn(mesh: DataMesh) {
 
 type Scene = ReturnType<typeof fourNodes>
 
-/** Pushes rising numbers onto a list, some in a transaction. It connects again if it must, and repeats nothing. */
+/** Pushes increasing numbers onto a list, some in a transaction. Reconnects when needed and never retries. */
 class Pusher {
   longestMs = 0
   closedCount = 0
@@ -176,7 +177,10 @@ test('pipelines keep their order, and wait less than 300 ms, when the primary is
   assert.equal(closedCount, 1, 'an open outcome closes the connection; two clients have only repeated writes')
 })
 
-/** The primary has told all nodes of a write of each other node. */
+/**
+ * Connects a client to each non-primary node and writes through it, so the primary has announced a write from each to
+ * all nodes.
+ */
 function clientsOfOthers({ mesh, replica, standby, successor }: Scene): Client[] {
   const clients = [successor, replica, standby].map((number) => new Client(mesh, number))
   for (const client of clients) client.say('SET known 1')
@@ -184,7 +188,7 @@ function clientsOfOthers({ mesh, replica, standby, successor }: Scene): Client[]
   return clients
 }
 
-/** A killed process runs no more, but its sockets stay open for a moment. */
+/** A killed process stops running, but its sockets stay open briefly. */
 function killAround(mesh: DataMesh, number: number, send: () => void): void {
   mesh.world.pause(mesh.addresses[number]!)
   send()
@@ -192,7 +196,7 @@ function killAround(mesh: DataMesh, number: number, send: () => void): void {
   mesh.crash(number, false)
 }
 
-test('writes that a killed primary has never read run once at the next one, in order', () => {
+test('writes that a killed primary never read run once on its successor, in order', () => {
   const scene = fourNodes()
   const clients = clientsOfOthers(scene)
   killAround(scene.mesh, scene.primary, () => {
@@ -206,7 +210,7 @@ test('writes that a killed primary has never read run once at the next one, in o
     assert.deepEqual(client.take(6), [':1', '"1"', '+OK', '+QUEUED', '+QUEUED', '[:2, :1]'])
 })
 
-test('a write is not repeated if only another replica knows that the killed primary has run it', () => {
+test('a write is not retried if only another replica knows that the killed primary ran it', () => {
   const scene = fourNodes()
   const { mesh, primary, replica } = scene
   const [other, client] = clientsOfOthers(scene) as [Client, Client]
@@ -221,7 +225,7 @@ test('a write is not repeated if only another replica knows that the killed prim
   assert.deepEqual([client.take(1), other.say('GET n')], [[], ['"1"']])
 })
 
-test('a script, a message or a long write is not repeated, and neither is a write behind it', () => {
+test('scripts, messages and large writes are not retried, nor are the writes that follow them', () => {
   const long = ['SET', 'long', 'x'.repeat(2 ** 20)]
   for (const first of [['EVAL', 'return redis.call("incr", "n")', '0'], 'PUBLISH channel m', long]) {
     const scene = fourNodes()
@@ -233,7 +237,7 @@ test('a script, a message or a long write is not repeated, and neither is a writ
   }
 })
 
-test('a write is not repeated while a member cannot say what it has heard from the killed primary', () => {
+test('a write is not retried while a member cannot report what it received from the killed primary', () => {
   const scene = fourNodes()
   const [, client] = clientsOfOthers(scene) as [Client, Client]
   freeze(scene.mesh, scene.standby, 1000)
@@ -251,7 +255,7 @@ test('pipelines keep their order when the primary hands over and leaves', () => 
   assert.equal(closedCount, 0)
 })
 
-test('pipelines keep their order when the mesh spreads, and when it comes together again', () => {
+test('pipelines stay in order across switches to sharded mode and back', () => {
   // With the seeds 3 and 8, requests are deferred while others of their client are parked, or are sent again.
   const cases = [
     [undefined, 'spread'],
@@ -291,7 +295,7 @@ test('a worker at a replica gets its job, or the job stays, whenever the primary
   }
 })
 
-test('elements that are popped for the clients of a killed node return to their places', () => {
+test("elements popped for a killed node's clients are restored to their original positions", () => {
   const { mesh, primary, replica } = fourNodes()
   const producer = new Client(mesh, primary)
   const pops = [
@@ -308,7 +312,7 @@ test('elements that are popped for the clients of a killed node return to their 
     worker.send(pop)
     mesh.world.runFor(10)
   }
-  // A killed process runs no more, but its sockets stay open for a moment.
+  // A killed process stops running, but its sockets stay open briefly.
   mesh.world.pause(mesh.addresses[replica]!)
   producer.say('SELECT 1', 'RPUSH l 1 2 3 4 5 6 7 8 9', 'ZADD z -inf a 2.5 b 3 c 4 d 5 e')
   assert.deepEqual(producer.say('LLEN l', 'ZCARD z'), [':1', ':1'])
@@ -340,7 +344,7 @@ test('a worker gets its job, or the job stays, whenever the node of the worker i
   }
 })
 
-test('elements are put back only up to a limit of bytes', () => {
+test('elements are restored only up to a byte limit', () => {
   const { mesh, primary, replica } = fourNodes()
   const { undelivered } = mesh.nodes[primary]!.mesh.routing.waits
   undelivered.limits.bytesMax = 100
@@ -400,7 +404,7 @@ test('FLUSHALL and BLPOP do not overtake earlier requests that the primary has d
   assert.ok(mesh.nodes[primary]!.mesh.routing.requests.backlog.counters.deferred > 0)
 })
 
-test('a restarted node gets none of the replies that its former process has asked for', () => {
+test('a restarted node gets none of the replies that its previous process requested', () => {
   const { mesh, primary, standby } = fourNodes()
   const operator = new Client(mesh, primary)
   const count = 40
@@ -458,7 +462,7 @@ test('a subscriber at any node finds the key that was written before the message
   }
   for (const one of heard) {
     assert.deepEqual(new Set(one.reader.take(keys.length)), new Set([':1']))
-    // Shard channels have an order of their own.
+    // Shard channels are ordered independently.
     const isPlain = (key: string): boolean => Number(key.slice(1)) % forms.length !== 1
     assert.deepEqual(one.keys.filter(isPlain), keys.filter(isPlain))
   }
@@ -480,7 +484,7 @@ test('PUBLISH works at nodes that have lost the primary and the quorum', () => {
   publishAt(standby)
 })
 
-test('a publisher at a replica waits for a node that takes no messages, and the clients beside it do not', () => {
+test('a publisher on a replica waits for a node that accepts no messages, but other clients of that replica do not', () => {
   const { mesh, replica, standby } = fourNodes()
   const [subscriber, publisher] = [new Client(mesh, standby), new Client(mesh, replica)]
   subscriber.say('SUBSCRIBE ch')
@@ -496,7 +500,7 @@ test('a publisher at a replica waits for a node that takes no messages, and the 
   runUntil(mesh, 'all messages', () => subscriber.replies.length === count)
 })
 
-test('a transaction at a replica or standby takes commands of the connection and of the node', () => {
+test('a transaction on a replica or standby accepts connection and node-local commands', () => {
   const { mesh, primary, replica, standby } = fourNodes()
   const library = "#!lua name=lib\nredis.register_function('f', function() return 7 end)"
   for (const number of [primary, replica, standby]) {
@@ -530,7 +534,7 @@ test('a transaction at a replica or standby takes commands of the connection and
   }
 })
 
-test('WAIT waits for the copies, and tells how many there are when its time is over', () => {
+test('WAIT waits for replicas, and returns the current count on timeout', () => {
   const { mesh, primary, replica, standby, successor } = fourNodes()
   for (const number of [primary, successor, standby]) {
     const client = new Client(mesh, number)
@@ -568,7 +572,7 @@ test('WAIT counts no copy of a write at level ONE that a failover may have lost'
   assert.deepEqual(client.say('WAIT 1 0', 'SET k 2', 'WAIT 1 0'), [':0', '+OK', ':1'])
 })
 
-test('a blocking pop that CLIENT PAUSE holds at the primary ends with its timeout or its client, and takes nothing later', () => {
+test('a blocking pop held by CLIENT PAUSE on the primary ends on timeout or disconnect, and pops nothing later', () => {
   const { mesh, primary, replica } = fourNodes()
   const [direct, patient, gone] = [primary, replica, replica].map((number) => new Client(mesh, number))
   direct!.say('MESH SCOPE NODE', 'CLIENT PAUSE 60000 WRITE')
@@ -580,7 +584,7 @@ test('a blocking pop that CLIENT PAUSE holds at the primary ends with its timeou
   assert.deepEqual(direct!.say('CLIENT UNPAUSE', 'RPUSH q a b', 'LLEN q'), ['+OK', ':2', ':2'])
 })
 
-test('CLIENT REPLY silences also a request that waits for earlier ones, and FLUSHALL', () => {
+test('CLIENT REPLY also suppresses replies to FLUSHALL and to a request that waits for earlier ones', () => {
   const { mesh, replica } = fourNodes()
   const client = new Client(mesh, replica)
   client.send('SET a 1', 'CLIENT REPLY SKIP', 'INFO', 'GET a')
@@ -612,7 +616,7 @@ test('EXEC and WATCH wait for a primary, as other requests do', () => {
   assert.deepEqual([first.take(3).at(-1), ...second.take(1)], ['[+OK]', '+OK'])
 })
 
-test('RANDOMKEY through a replica does not see the requests behind it in a pipeline', () => {
+test('RANDOMKEY through a replica does not see later requests in its pipeline', () => {
   const { mesh, replica } = fourNodes()
   assert.deepEqual(new Client(mesh, replica).say('SET only v', 'RANDOMKEY', 'DEL only'), [
     '+OK',

@@ -1,12 +1,13 @@
 /*
- * Operator: restarts the nodes of a simulated mesh as people do, and knows only what `hypercache status` tells.
+ * Simulates a human operator who restarts nodes based only on the output of `hypercache status`.
  *
- * A node may fail whenever the verdict is green, so the check of the history shows that green is true. While the verdict is
- * red, the operator follows its advice: `forget` for a node that will not return, `dissolve` for the younger of two meshes.
+ * A node may fail whenever health is green, so the history check verifies that green can be trusted. While health is
+ * red, the operator follows the suggested fix: `forget` for a node that will not return, `dissolve` for the newer of
+ * two meshes.
  *
- * Without persistence, two events may lose writes (docs/inside/promises.md, "Not promised"). After one of them the history is
- * not judged, but the mesh must heal all the same.
- * Two meshes must stay apart, and no node may give up its keys until the operator says so.
+ * Without persistence, two events may lose writes (docs/inside/promises.md, "Not promised"). After either one the
+ * history is not checked, but the mesh must still heal. Two meshes must stay separate, and no node may discard its keys
+ * without an operator command.
  */
 import { meshIdText } from '../../gossip/index.ts'
 import { checkUp, diagnose } from '../../src/mesh/management/diagnosis.ts'
@@ -19,9 +20,9 @@ import type { DataNode } from './data-node.ts'
 import { runUntil } from './data-scenes.ts'
 
 const LOOK_MS = 700
-/** The operator follows the advice of a verdict that has been red for so long. */
+/** How long health must be red before the operator applies the suggested fix. */
 const PATIENCE_MS = 15_000
-/** Longer than the ages of tombstones and hints in these runs. */
+/** Longer than tombstones and hints are retained in these runs. */
 const ABSENCE_MS = 100_000
 
 const ACTIONS = [
@@ -57,16 +58,16 @@ export function warningsOf(mesh: DataMesh, number: number, wanted = 'settings'):
 export class Operator {
   readonly log: string[] = []
   readonly violations: string[] = []
-  /** Why writes may be lost in this run; undefined: none may. */
+  /** Why this run is allowed to lose writes, or undefined if it is not. */
   exception: string | undefined
   readonly #mesh: DataMesh
   readonly #world: SimulatedWorld
   readonly #undo = new Set<() => void>()
   readonly #writtenMeshes = new Set<number>()
   readonly #dissolvedMeshes = new Set<string>()
-  /** The mesh in which each node held keys when it was last looked at. */
+  /** For each node that held keys at the last poll, the ID of its mesh. */
   readonly #holders = new WeakMap<DataNode, number>()
-  /** Counts the faults, so that a verdict from before the last one is not used. */
+  /** Used to discard health reports that predate the latest fault. */
   #faultCount = 0
   #redSinceMs: number | undefined
   #isOver = false
@@ -79,13 +80,13 @@ export class Operator {
     this.#look()
   }
 
-  /** Begins no more faults. Returns when the last absence ends, which proves nothing if it is cut short. */
+  /** Stops injecting faults. Returns the time at which the last absence ends; cutting it short would make it pointless. */
   stopActing(): number {
     this.#isActing = false
     return this.#absentUntilMs
   }
 
-  /** Ends all faults. The operator goes on following advice. */
+  /** Heals all faults. The operator keeps applying suggested fixes. */
   end(): void {
     this.#isOver = true
     this.#isActing = false
@@ -113,7 +114,7 @@ export class Operator {
     const faultCount = this.#faultCount
     if (asked !== undefined)
       overviewAt(asked, (overview) =>
-        // Outside of the node's own call.
+        // Defer, to avoid acting from inside the node's call stack.
         this.#world.at(
           this.#world.nowMs,
           () => faultCount === this.#faultCount && this.#onVerdict(asked, overview),
@@ -153,7 +154,7 @@ export class Operator {
     const { nodes, state, troubles } = overview
     if (state === 'down') return this.#onRed(asked, overview)
     this.#redSinceMs = undefined
-    // A mesh that has grown from one node is always yellow for that.
+    // A mesh that grew from a single node is permanently yellow, because that node has no seeds.
     const isSeedless = troubles.length === 1 && /no seeds/.test(troubles[0]!.text)
     const areServing = nodes.every((node) => node.state === 'serving' || node.state === 'lost')
     if (state !== 'ok' && !(isSeedless && areServing)) return
@@ -214,7 +215,7 @@ export class Operator {
     }
   }
 
-  /** Nodes with persistence lose no write by restarting, so their history is always judged. */
+  /** With persistence a restart loses no writes, so the history is always checked. */
   #allowLoss(reason: string): void {
     if (this.#mesh.options.directivesOf?.(0).appendonly !== 'yes') this.exception ??= reason
   }
@@ -230,7 +231,7 @@ export class Operator {
       this.#note(`start ${nameOf(number)} at ${address}${isCutOff ? ', cut off' : ''}`)
       if (isCutOff && !this.#isOver) this.#cutOff(address, rng.between(500, 20_000))
       mesh.start(number, address)
-      // TCP repeats its attempts at a machine that is off only after seconds. Only a datagram would reach the node in time.
+      // TCP takes seconds to retry a connection to a powered-off host, so only a datagram would reach the node in time.
       const isUnheard = way === 'power' && mesh.options.areDatagramsBlocked
       if (
         (mesh.isIsolated(address) || isUnheard) &&
@@ -258,7 +259,7 @@ export class Operator {
     })
   }
 
-  /** Clients still reach the node. */
+  /** Isolates the node from its peers. Clients can still reach it. */
   #cutOff(address: string, forMs: number): void {
     this.#mesh.isolate(address, true)
     this.#later(forMs, () => {

@@ -1,9 +1,10 @@
 /*
- * Outage rounds: faults that follow each other closely, because a defect of durability needs several of them in the right order.
+ * Injects rounds of closely spaced faults, because a durability bug usually needs several faults in a specific order.
  *
- *   some hazards -> a burst of requests -> nodes end, perhaps with a disk -> they return, some late -> perhaps calm -> next round
+ *   hazards -> request burst -> crashes, maybe a lost disk -> restarts, some late -> maybe stabilize -> next round
  *
- * A seed has only a few hazards (outage-themes.ts). Clients are silent between the bursts, so waiting is cheap.
+ * Each seed uses only a few hazards (outage-themes.ts). Clients are idle between bursts, so waiting is cheap to
+ * simulate.
  */
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import type { DiskImage } from '../support/simulated-disk.ts'
@@ -18,16 +19,16 @@ import { acceptEmptyDisks, isWhole, spoil } from './power-losses.ts'
 /** Yields the milliseconds to wait. */
 type Steps = Generator<number, void>
 
-/** The hazards that may join those of any theme. */
+/** Hazards that may be added to any theme. */
 const EXTRAS: readonly Hazard[] = ['snapshot', 'slow', 'hang', 'isolate', 'lag', 'domino']
 const ROUNDS = 3
 const LAG_MS = 35
-/** By then the others have dialled a killed node again, and know that it has ended. */
+/** Time for peers to redial a killed node and detect that it has exited. */
 const REDIAL_MS = 110
 /** After the redial: the time to elect a successor, fence the old primary and resend its in-doubt writes. */
 const FAILOVER_MS = 200
 const NODES_MAX = 6
-/** With the directives SHORT_AGES, tombstones are purged by then. */
+/** Time by which tombstones are purged under SHORT_RETENTION. */
 const PURGE_MS = 200_000
 
 export class OutageRounds {
@@ -46,7 +47,7 @@ export class OutageRounds {
     this.#addClient = addClient
     this.#keys = keys
     this.#hazards = new Set([...theme.hazards, ...EXTRAS.filter(() => this.#rng.chance(0.12))])
-    // With everysec, a sync that hangs moves the second that is at risk.
+    // With everysec, a hung fsync would extend the one-second loss window.
     if (theme.isEverysec) this.#hazards.delete('hang')
     const steps = this.#rounds()
     const step = (): void => {
@@ -82,7 +83,7 @@ export class OutageRounds {
     for (let ms = 0; ms < limitMs && !isSo(); ms += everyMs) yield everyMs
   }
 
-  /** Ends just after a write, a sync or a change of a name. */
+  /** Waits until just after a random disk write, sync or directory change. */
   *#untilStep(number: number): Steps {
     const disk = this.#mesh.disks[number]!
     let left = 1 + this.#rng.below(30)
@@ -111,7 +112,10 @@ export class OutageRounds {
     }
   }
 
-  /** A disk may be lost only if the mesh has been whole since the last one. A node without seeds would found another mesh then. */
+  /**
+   * Waits for full recovery, which is required before another disk may be lost. Meshes that started with fewer than
+   * three nodes never lose one: a node without seeds would bootstrap a second mesh.
+   */
   *#settle(): Steps {
     const mesh = this.#mesh
     yield* this.#until(() => isWhole(mesh), 20_000)
@@ -132,7 +136,7 @@ export class OutageRounds {
       this.#burst()
       yield 1000
       yield* this.#until(() => mesh.up.every(({ node }) => !node.space.tombstones?.count), PURGE_MS, 1000)
-      // The logs have the removals until the next snapshot.
+      // The deletes stay in the WAL until the next snapshot.
       for (const node of mesh.up) node.save()
       yield 300
     } else if (hazard === 'snapshot') {
@@ -224,7 +228,7 @@ export class OutageRounds {
     for (const number of numbers) this.#mesh.start(number)
   }
 
-  /** A few requests at each node. */
+  /** Sends a few requests to each node. */
   #burst(next = this.#keys.next): void {
     const { up } = this.#mesh
     for (let count = 0; count < NODES_MAX && up.length > 0; count++)

@@ -1,10 +1,11 @@
 /*
- * Outage themes: each seed of outage-rounds.ts presses on one part of the design (swarm testing). If all faults were drawn
- * independently, five that belong together would meet once in thousands of seeds. Any other hazard may still join those of the theme.
+ * Fault themes for outage-rounds.ts: each seed stresses one part of the design (swarm testing). If faults were chosen
+ * independently, a specific combination of five would occur once in thousands of seeds. Other hazards may still be
+ * added to a theme at random.
  */
 import type { Kind } from './cold-keys.ts'
 
-/** In the order in which they begin. `domino`: the next node ends during the failover from the one before. */
+/** In injection order. `domino` crashes a second node during the failover from the first. */
 export const HAZARDS = [
   'purge',
   'snapshot',
@@ -20,9 +21,9 @@ export type Hazard = (typeof HAZARDS)[number]
 
 export interface Theme {
   readonly hazards: readonly Hazard[]
-  /** Requests beside the usual ones. */
+  /** Request kinds in addition to the defaults. */
   readonly kinds?: readonly Kind[]
-  /** The shares of seeds that begin with one node, and that begin together. */
+  /** Fractions of seeds that start with a single node, and that start in single-primary mode. */
   readonly aloneShare?: number
   readonly togetherShare?: number
   readonly isEverysec?: boolean

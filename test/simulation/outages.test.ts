@@ -1,4 +1,4 @@
-// During an outage a pipeline is refused within one wait, not one wait for each request.
+// During an outage, a whole pipeline is refused after one timeout, not one timeout per request.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -10,7 +10,7 @@ import type { Operation } from './history.ts'
 
 const KEYS = Array.from({ length: 200 }, (_, i) => `k${i}`)
 
-/** Sends a GET for each key at once. Returns the different replies that have come after this time. */
+/** Pipelines a GET for each key. Returns the distinct replies received within `limitMs`. */
 function repliesWithin(mesh: DataMesh, limitMs: number, number: number, keys: readonly string[]): string[] {
   const history: Operation[] = []
   const client: DataClient = new DataClient(mesh.world, mesh.wires, history, {
@@ -33,7 +33,7 @@ for (const [where, number] of [
   ['at its primary', 1],
   ['through another node', 0],
 ] as const)
-  test(`a pipeline for slots that do not recover is refused within one wait, ${where}`, (t) => {
+  test(`a pipeline for slots that do not recover is refused within one timeout, ${where}`, (t) => {
     const mesh = threeNodes(SPREAD)
     const { replication, roles, routing } = mesh.nodes[1]!.mesh
     const keys = KEYS.filter((key) => isPrimary(mesh, 1, key))
@@ -52,7 +52,7 @@ for (const [where, number] of [
     assert.deepEqual([repliesWithin(mesh, 1000, number, keys), routing.parking.count], [['no reply'], 1])
   })
 
-test('a node that has found no mesh refuses a pipeline within one wait', () => {
+test('a node that has found no mesh refuses a pipeline within one timeout', () => {
   const mesh = new DataMesh({ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false })
   for (const number of [0, 2]) mesh.crash(number, false)
   // The simulated client gives up before the usual ten seconds.

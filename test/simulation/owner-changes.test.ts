@@ -1,5 +1,5 @@
 /*
- * Whole nodes at the moments at which the owners or the primary of a slot change.
+ * Tests full nodes while the owners or the primary of a slot change.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -18,8 +18,8 @@ import {
 import { directivesFor } from './strategies.ts'
 
 // Guards src/mesh/node.ts: the only owner of all slots bypasses the router only after it has recovered them.
-test('a node that is left alone runs no command in a slot that it has not recovered', () => {
-  // Node 0 is the referee, so it survives a split alone.
+test('the last remaining node runs no command in a slot that it has not recovered', () => {
+  // Node 0 is the referee, so it survives a partition alone.
   const mesh = threeNodes({ ...SPREAD, ...directivesFor('keep-referee', 3) })
   const key = keyAt(mesh, 1)
   mesh.world.partition([mesh.addresses[0]!])
@@ -49,7 +49,7 @@ test('a restarted node owns no slots while the mesh still lists its former proce
 
 // Guards src/replication/recovery/leadership-transfer.ts: the old primary finishes its writes before the new one claims
 // the slot.
-test('writes in flight are confirmed when a returning node takes its slot back', () => {
+test('in-flight writes commit when a returning node takes its slot back', () => {
   const mesh = threeNodes(SPREAD)
   const key = keyAt(mesh, 0)
   mesh.crash(0, false)

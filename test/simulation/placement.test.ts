@@ -1,5 +1,6 @@
 /*
- * Whole nodes with `placement auto`: when the mesh spreads, what holds it together, and faults at chosen steps of a switch.
+ * Tests `placement auto` on full nodes: when the mesh switches to sharded mode, what keeps it in single-primary mode,
+ * and faults at chosen steps of a switch.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -37,7 +38,7 @@ const primaryOf = (mesh: DataMesh): number =>
 const replicaOf = (mesh: DataMesh): number =>
   mesh.nodes.findIndex((node, number) => node?.mesh.roles.owns(0) && number !== primaryOf(mesh))
 
-/** One connection. A text is one command, and an array has the words of one. */
+/** Sends the requests on one connection. Each is a command line or an array of arguments. */
 function begin(mesh: DataMesh, number: number, ...requests: (string | string[])[]): DataClient {
   const left = requests.map((request) => (typeof request === 'string' ? request.split(' ') : request))
   const client: DataClient = new DataClient(mesh.world, mesh.wires, [], {
@@ -65,7 +66,7 @@ function switchTo(mesh: DataMesh, mode: string): void {
   runUntilCalm(mesh)
 }
 
-test('a cache grows from three nodes to five and shrinks again without an order, and no client gets an error', () => {
+test('a cache scales from three nodes to five and back without an operator command or a client error', () => {
   const lines: string[] = []
   const mesh = meshOf(3, {}, { onLine: (name, line) => void (name === 'n3' && lines.push(line)) })
   assert.equal(send(mesh, 0, 'MSET a 1 b 2 c 3 d 4'), 'OK')
@@ -100,7 +101,7 @@ test('a cache grows from three nodes to five and shrinks again without an order,
   assert.equal(say(mesh, 1, 'MSETNX a 5 d 6'), ':0')
 })
 
-test('a mesh of five stays together until its first write is old enough, and a replacement is not one node more', () => {
+test('a five-node mesh stays single-primary until its first write is old enough, and a replacement is not an additional node', () => {
   const five = meshOf(5, { 'spread-after': '10' })
   five.world.runFor(30_000)
   assert.match(status(five, 0).summary, /some time after its first write/)
@@ -170,7 +171,7 @@ for (const size of [1, 3]) {
   })
 }
 
-test('a transaction holds the mesh together through a rolling restart, for 35 days', () => {
+test('a transaction keeps the mesh in single-primary mode for 35 days, even across a rolling restart', () => {
   const mesh = meshOf(3, { 'spread-after': '5' })
   say(mesh, 1, transactionOf(['LPUSH celery 1', 'HSET unacked f 1']))
   mesh.world.runFor(1000)
@@ -196,7 +197,7 @@ test('a transaction holds the mesh together through a rolling restart, for 35 da
   }
 })
 
-test('a spread mesh refuses by name, also what has waited or was queued before the switch', () => {
+test('a sharded mesh refuses cross-slot requests with a specific error, even those blocked or queued before the switch', () => {
   const mesh = meshOf(3)
   const waiting = [0, 1, 2].map((number) => begin(mesh, number, 'BLMOVE a b LEFT LEFT 0'))
   mesh.world.runFor(100)
@@ -226,7 +227,7 @@ test('a spread mesh refuses by name, also what has waited or was queued before t
   }
 })
 
-test('the way back says how much memory is missing, and works when the keys fit', () => {
+test('switching back to single-primary mode reports the memory shortfall, and succeeds when the keys fit', () => {
   const mesh = meshOf(6, { placement: 'spread', maxmemory: '6mb' })
   const value = 'v'.repeat(20_000)
   say(mesh, 0, ...Array.from({ length: 330 }, (_, at) => `SET k${at} ${value}`))
@@ -237,14 +238,14 @@ test('the way back says how much memory is missing, and works when the keys fit'
   for (const number of mesh.addresses.keys()) send(mesh, number, 'CONFIG SET maxmemory 20mb')
   switchTo(mesh, 'TOGETHER')
   assert.equal(say(mesh, 5, transactionOf(['STRLEN k1', 'DBSIZE'])), '[:20000, :330]')
-  // The directive of a node that restarts does not count.
+  // The restarted node's own directive is ignored.
   mesh.crash(0, false)
   mesh.start(0)
   runUntilCalm(mesh)
   assert.deepEqual([placementAt(mesh, 0).mode, ownerCountAt(mesh, 0)], ['together', 3])
 })
 
-test('the last node of a spread mesh comes together alone, though its slots have different terms', () => {
+test('the last node of a sharded mesh switches to single-primary mode alone, although its slots have different terms', () => {
   const mesh = meshOf(2, { placement: 'spread' }, { replicationFactor: 1 })
   mesh.leave(1, 60_000)
   runUntil(mesh, 'the node has left', () => !mesh.isUp(1))
@@ -297,7 +298,7 @@ test('a successor that lags gets the latest writes without a comparison of all k
   }
 })
 
-test('the successor of a primary that leaves claims all slots once, and judges the replies once for all', (t) => {
+test('the successor of a leaving primary claims all slots once, and evaluates the replies once for all of them', (t) => {
   const mesh = meshOf(3)
   say(mesh, 0, 'SET a 1')
   const primary = primaryOf(mesh)
@@ -322,7 +323,7 @@ for (const { from, keys, to } of DIRECTIONS) {
   const write = (value: string): string[] => transactionOf(keys.map((key) => `SET ${key} ${value}`))
   const read = `MGET ${keys.join(' ')}`
 
-  test(`a tail from before the switch is void, though the switch has written nothing: ${from} to ${to}`, () => {
+  test(`a tail from before the switch is invalid, although the switch wrote nothing: ${from} to ${to}`, () => {
     const mesh = meshOf(3, { placement: from })
     say(mesh, 0, write('old'))
     const slot = mesh.up[0]!.node.space.groups.slotOf(Buffer.from(keys[0]), 0, keys[0].length)
@@ -341,7 +342,7 @@ for (const { from, keys, to } of DIRECTIONS) {
   })
 
   for (const copies of [3, 5]) {
-    test(`the primary dies after each frame of a switch, which goes on: ${from} to ${to}, ${copies} copies`, () => {
+    test(`a switch completes if the primary dies after any frame: ${from} to ${to}, ${copies} copies`, () => {
       const mesh = meshOf(copies, { placement: from }, { replicationFactor: copies })
       const counted = new Set<number>([verbs.epoch.number, verbs.digests.number, verbs.seal.number])
       let [left, victim] = [0, -1]
@@ -386,7 +387,7 @@ const phasesOf = (mesh: DataMesh): string[] => [
   ...new Set(mesh.up.map((node) => node.mesh.placing.status.phase)),
 ]
 
-/** A mesh that has spread by itself. */
+/** Creates a mesh that has switched to sharded mode automatically. */
 function outgrownMesh(size: number, directives: Record<string, string> = {}): DataMesh {
   const mesh = meshOf(size, { 'spread-after': '10', ...directives })
   begin(mesh, 0, 'SET a 1', 'SET b 2')
@@ -399,7 +400,7 @@ function drain(mesh: DataMesh, number: number): void {
   runUntil(mesh, 'the node has left', () => !mesh.isUp(number))
 }
 
-test('planned departures bring an auto mesh together again, also if the leader leaves and all nodes restart', () => {
+test('planned departures return an auto mesh to single-primary mode, even if the leader leaves and all nodes restart', () => {
   const mesh = outgrownMesh(5, { appendonly: 'yes' })
   drain(mesh, 4)
   mesh.world.runFor(20_000)
@@ -419,7 +420,7 @@ test('planned departures bring an auto mesh together again, also if the leader l
   assert.equal(connect(mesh, mesh.up[1]!).call('MSETNX a 3 b 4'), ':0')
 })
 
-test('a failed or forgotten node keeps an auto mesh spread until it is replaced, and so does a restart', () => {
+test('an auto mesh stays sharded during a restart, and while a failed or forgotten node awaits replacement', () => {
   const mesh = outgrownMesh(4)
   mesh.terminate(0, () => mesh.start(0))
   mesh.world.runFor(30_000)

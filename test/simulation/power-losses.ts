@@ -1,6 +1,7 @@
 /*
- * Power losses: the faults of a mesh with disks, beside the usual ones. Any number of nodes may lose power, at any step. One disk at
- * a time may be damaged, cut short, empty or an old backup; the next one only when the mesh has been whole since.
+ * Injects power and disk faults in addition to the default ones. Any number of nodes may lose power, at any disk
+ * operation. One disk at a time may be corrupted, truncated, wiped or replaced by an old backup; the mesh must fully
+ * recover before the next one is.
  */
 import { isDataFile, ManifestCopies } from '../../src/disk/manifest.ts'
 import { type DiskImage, withFlippedBit } from '../support/simulated-disk.ts'
@@ -87,7 +88,10 @@ export class PowerLosses {
     })
   }
 
-  /** All nodes have their copies, and these are synced if the nodes live a moment longer. */
+  /**
+   * Called when all nodes have their copies. The returned callback treats them as synced if the nodes are still
+   * running.
+   */
   #onWhole(): () => void {
     const { up } = this.#mesh
     return () => {
@@ -119,7 +123,7 @@ export class PowerLosses {
     }
   }
 
-  /** Other disks fall behind this one, and then it is lost with the power. Only a second synced copy saves a write. */
+  /** Lets other disks fall behind this one, then cuts power and damages it. Only writes synced to a second disk survive. */
   #strikeUneven(ahead: number): void {
     const [{ disks }, rng] = [this.#mesh, this.#rng]
     const behind = this.#numbers.filter((number) => number !== ahead && rng.chance(0.75))
@@ -131,7 +135,7 @@ export class PowerLosses {
     })
   }
 
-  /** In the middle of a snapshot, a change of the manifest, a start or a roll call. */
+  /** Crashes all nodes in the middle of a snapshot, manifest update, startup or cold-start recovery. */
   #strikeAtStep(number: number): void {
     const disk = this.#mesh.disks[number]!
     let left = 1 + this.#rng.below(40)
@@ -174,7 +178,10 @@ export function isWhole({ disks, isCalm, up }: DataMesh): boolean {
   return isCalm && isStored && disks.every(({ syncMsMax }) => syncMsMax <= 3)
 }
 
-/** Rule 4 of the roll call also waits for a node that had joined a moment before the power loss, and has stored nothing. */
+/**
+ * Periodically forgets running nodes that block cold-start recovery. Its rule 4 also waits for a node that joined just
+ * before the power loss and has stored nothing.
+ */
 export function acceptEmptyDisks(all: DataMesh, note: Note): void {
   all.world.at(all.world.nowMs + OPERATOR_MS, () => {
     const { up } = all
@@ -187,7 +194,7 @@ export function acceptEmptyDisks(all: DataMesh, note: Note): void {
   })
 }
 
-/** False: the disk is as it was. */
+/** Damages the node's disk in a random way. Returns false if the disk was left unchanged. */
 export function spoil(mesh: DataMesh, number: number, backup: DiskImage | undefined, note: Note): boolean {
   const { rng } = mesh.world
   const disk = mesh.disks[number]!
@@ -212,7 +219,8 @@ export function spoil(mesh: DataMesh, number: number, backup: DiskImage | undefi
   note(`the disk of ${nameOf(number)} ${what}`)
   disk.image = after
   if (after.size === 0 || new ManifestCopies(disk.folder(() => {})).current !== undefined) return true
-  // The power loss has torn the other copy. The node refuses such a folder (disk-bytes.test.ts), and its error names this cure.
+  // The power loss tore the other manifest copy. The node refuses such a directory (disk-bytes.test.ts), and its error
+  // message recommends moving it away.
   note(`both manifests of ${nameOf(number)} are damaged: its folder is moved away`)
   disk.image = new Map()
   return true

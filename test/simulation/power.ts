@@ -1,6 +1,6 @@
 /*
- * Power: runs of the data simulator with a disk at each node, in two styles. Most seeds have the rounds of outage-rounds.ts.
- * The others have steady clients, the bank among them, and the faults of power-losses.ts beside those of the network.
+ * Data simulator runs with a disk on every node. Most seeds use the rounds of outage-rounds.ts. The rest run a steady
+ * workload, such as the bank, under the faults of power-losses.ts plus network faults.
  */
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { Bank } from './bank.ts'
@@ -17,9 +17,9 @@ import type { Workload } from './workload.ts'
 const SETUP_SALT = -13
 const CHAOS_MS = 20_000
 const STEADY_EVERY = 5
-/** The share of steady runs in which an operator switches the placement. They begin together. */
+/** Fraction of steady runs in which an operator switches placement. These start in single-primary mode. */
 const SWITCHES_SHARE = 1 / 6
-/** A log of a few dozen writes is due for a snapshot. */
+/** Triggers a snapshot after a few dozen writes. */
 const FREQUENT_SNAPSHOTS = { 'auto-aof-rewrite-min-size': '4000' }
 const MIXES: readonly (readonly TroubleKind[])[] = [['slow'], ['join', 'leave'], CHANGES, TROUBLES]
 
@@ -39,9 +39,10 @@ function runRounds(options: RunOptions, rng: SimulatedRandom): RunReport {
       ...options,
       size,
       placement: options.placement ?? drawPlacement(options.seed, togetherShare),
-      // Otherwise new nodes could be a majority of their own seeds, and found a second mesh (docs/inside/promises.md).
+      // Otherwise new nodes could form a majority of their own seeds and bootstrap a second mesh
+      // (docs/inside/promises.md).
       hasSameSeeds: true,
-      // A snapshot may heal what the log lacks, so most seeds take one only as a hazard.
+      // A snapshot can mask data missing from the WAL, so most seeds take one only as an injected hazard.
       directives: { ...SHORT_AGES, ...(rng.chance(0.2) && FREQUENT_SNAPSHOTS) },
       troublesOf: (mesh, addClient) => new OutageRounds(mesh, addClient, keys, theme),
     },
@@ -70,7 +71,7 @@ function runSteady(options: RunOptions, rng: SimulatedRandom): RunReport {
       placement,
       chaosMs,
       directives: FREQUENT_SNAPSHOTS,
-      // With everysec, a sync that takes longer than the rest of the second moves the second that is at risk.
+      // With everysec, an fsync that overruns the current second would extend the loss window.
       troublesOf: (mesh) => new PowerLosses(mesh, kinds, chaosMs, workload instanceof ColdKeys ? 200 : 1500),
     },
     workload,

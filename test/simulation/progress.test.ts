@@ -1,6 +1,6 @@
 /*
- * A healthy mesh serves all clients, however many use one key: no error, no late reply, no needless work. SEED=...
- * runs another seed; `npm run sim -- progress --seeds 20` prints the figures.
+ * Tests that a healthy mesh serves any number of clients contending for one key without errors, late replies or
+ * redundant work. SEED=... runs another seed; `npm run sim -- progress --seeds 20` prints the stats.
  */
 import assert from 'node:assert/strict'
 import { firstSeeds, seeded } from '../support/seeded.ts'
@@ -27,4 +27,4 @@ function join(seed: number): void {
   assert.deepEqual(runJoin(seed).violations, [])
 }
 
-seeded('nobody gets an error while slots change hands, at first and when a fourth node joins', [1, 2], join)
+seeded('no client gets an error while slots change owners, at startup or when a fourth node joins', [1, 2], join)

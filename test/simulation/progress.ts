@@ -1,17 +1,16 @@
 /*
- * Progress checker: many clients of a healthy mesh use one key, and each sends its next request as soon as it has a
- * reply.
+ * Checks progress under contention: many closed-loop clients use one key on a healthy mesh.
  *
- *   form -> calm -> clients -> any error? how long does the slowest reply take? how much traffic per operation?
+ *   form mesh -> run clients -> check errors, worst-case latency and traffic per operation
  *
- * The cost of an operation can be counted. CPU time costs nothing in the simulator, so needless work shows as traffic
- * between nodes.
+ * CPU time is free in the simulator, so unnecessary work shows up as traffic between nodes. The budget per operation
+ * is:
  *
- *   ways     client -> node -> primary -> other owners -> primary -> node -> client: 6. A read may have to wait for the round
- *            to the owners that is in flight, and for a write it has seen: 2 more each. None takes longer than `latencyMsMax`.
- *            In a pipeline each request may wait for the one before.
- *   frames   node -> primary and back: 2; primary -> two other owners and back: 4. Each is as long as a key and the change,
- *            however large the value is.
+ * - Hops: 6 for client -> coordinator -> primary -> replicas and back. A read may also wait for the replication round
+ *   in flight and for a write it has seen, at 2 hops each. No hop takes longer than `latencyMsMax`. In a pipeline, each
+ *   request may wait for the previous one.
+ * - Frames: 2 between coordinator and primary, and 4 between the primary and two replicas. A frame's size depends on
+ *   the key and the change, not on the size of the value.
  */
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { LAN_HABITS } from '../support/simulated-network.ts'
@@ -31,18 +30,18 @@ const SIZE = 3
 const CLIENTS = 60
 const TURNS = 20
 const LIMIT_MS = 60_000
-/** After the mesh has formed, and after it has grown. */
+/** Settling time after the mesh forms and after a node joins. */
 const QUIET_MS = 1000
-/** The pause between two requests of a client while a node joins, which takes seconds. */
+/** Client think time during a join, which takes seconds. */
 const THINK_MS_MAX = 50
 
 export interface ProgressReport {
   readonly seed: number
   readonly operations: number
-  /** Operations that failed, by the first word of the error. */
+  /** Number of failed operations by error code. */
   readonly errors: Readonly<Record<string, number>>
   readonly slowestMs: number
-  /** Traffic between nodes for each operation, without datagrams. */
+  /** Traffic between nodes per operation, excluding datagrams. */
   readonly frames: number
   readonly bytes: number
   /** Keys whose history was too complex to be checked. */
@@ -50,7 +49,7 @@ export interface ProgressReport {
   readonly violations: readonly string[]
 }
 
-/** One key of a calm mesh. `pipeline`: the number of requests that each client sends at once. */
+/** Runs one hot-key workload on a stable mesh. `pipeline` is each client's pipeline depth. */
 export function runHotKey(seed: number, load: HotLoad, pipeline: number): ProgressReport {
   const run = new ProgressRun(seed, drawPlacement(seed))
   run.await('the mesh is calm', () => run.mesh.isCalm)
@@ -73,9 +72,9 @@ export function runHotKey(seed: number, load: HotLoad, pipeline: number): Progre
   return { ...report, violations: [...report.violations, ...sentences] }
 }
 
-/** All workloads at once, from the moment three nodes are ready until a fourth has joined and has its slots. */
+/** Runs all workloads concurrently, from when three nodes are ready until a fourth has joined and received its slots. */
 export function runJoin(seed: number): ProgressReport {
-  // A node that joins a mesh that is together gets no slots.
+  // In single-primary mode, a joining node would get no slots.
   const run = new ProgressRun(seed, 'spread')
   const { mesh } = run
   const isReady = ({ mesh }: DataNode): boolean => mesh.isReady && mesh.placement.members.length === SIZE
@@ -123,7 +122,7 @@ class ProgressRun {
     this.#violations.push(`not within ${LIMIT_MS / 1000} s: ${what}: ${this.mesh.describe()}`)
   }
 
-  /** The clients share the workloads and the nodes. */
+  /** Distributes clients round-robin over the workloads and nodes. */
   addClients(loads: readonly HotLoad[], habits: Habits, turns: number): void {
     for (let client = 0; client < CLIENTS; client++) {
       const load = loads[client % loads.length]!
@@ -160,7 +159,7 @@ class ProgressRun {
     this.await('all clients are answered', () => this.#clients.every(({ isDone }) => isDone), 1)
   }
 
-  /** From here on operations and traffic count. */
+  /** Starts measuring operations and traffic. */
   begin(): void {
     this.#begun = this.#soFar()
   }

@@ -11,7 +11,7 @@ import { runUntil } from './data-scenes.ts'
 
 const KEYS = Array.from({ length: 20 }, (_, number) => `key${number}`)
 
-test('a read level above ONE wins over READONLY, also in a pipeline', () => {
+test('a read level above ONE overrides READONLY, even in a pipeline', () => {
   const setups = [
     { placement: 'auto', 'read-consistency': 'quorum' },
     { placement: 'spread', 'read-consistency': 'all' },
@@ -29,7 +29,7 @@ test('a read level above ONE wins over READONLY, also in a pipeline', () => {
   }
 })
 
-test('a write that is still on its way to the replicas is not reported as missing there', () => {
+test('a write still in flight to the replicas is not reported as missing there', () => {
   const { at, mesh, primary } = sceneOf(() => ({ 'read-consistency': 'quorum' }))
   at(primary).call('SET visits 1')
   mesh.crash(primary, false)
@@ -37,7 +37,7 @@ test('a write that is still on its way to the replicas is not reported as missin
   runUntil(mesh, 'a new primary serves', () => mesh.isCalm)
   const successor = mesh.nodes.findIndex((node) => node!.mesh.roles.roles[0] === SERVING)
   const { replication } = mesh.nodes[successor]!.mesh
-  // A replica reads its own copy at once, and asks the primary over the network.
+  // A replica reads its own copy immediately, and queries the primary over the network.
   const { management } = mesh.nodes[(successor + 1) % 3]!.mesh
   // The first QUORUM read after a failover rewrites the key under the new term.
   at(successor).send('GET visits')

@@ -1,4 +1,7 @@
-/* Restarts as operators make them, with the configurations of the documents. Most are from a review of what lost writes. */
+/*
+ * Tests realistic operator restarts with the documented configurations. Most cases come from a review of ways to lose
+ * writes.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { CALLED_MAX } from '../../gossip/calls.ts'
@@ -38,7 +41,7 @@ const valuesOf = (mesh: DataMesh, key: string): string[] =>
 const stateAt = (mesh: DataMesh, number: number) => mesh.nodes[number]!.node.state.mesh
 
 for (const name of ['readme', 'kubernetes', 'fly', 'render'] as const) {
-  test(`${name}: the first seed that restarts out of reach founds no mesh, and says for whom it waits`, () => {
+  test(`${name}: a first seed node that restarts partitioned bootstraps no mesh, and reports which nodes it is waiting for`, () => {
     const mesh = deployed(name)
     const mend = restartCutOff(mesh, 0)
     mesh.nodes[0]!.hasLocalClients = true
@@ -54,7 +57,7 @@ for (const name of ['readme', 'kubernetes', 'fly', 'render'] as const) {
   })
 }
 
-test('pods that have met before DNS lists them all form their mesh soon after it does', () => {
+test('pods that connect before DNS lists them all form their mesh soon after it does', () => {
   const pods = deploymentNamed('kubernetes')
   let listedCount = 1
   const deployment = {
@@ -74,7 +77,7 @@ test('pods that have met before DNS lists them all form their mesh soon after it
   assert.ok([0, 1, 2].every((number) => stateAt(mesh, number).isReady))
 })
 
-test('pods that have waited long for DNS still take turns, so only one founds a mesh', () => {
+test('after a long wait for DNS, pods still take turns, so only one bootstraps a mesh', () => {
   for (let seed = 1; seed <= 5; seed++) {
     const usual = deploymentNamed('kubernetes')
     let isApart = true
@@ -100,7 +103,7 @@ test('pods that have waited long for DNS still take turns, so only one founds a 
   }
 })
 
-test('all seeds return at new addresses at once, and the other members find them before they found a mesh', () => {
+test('when all seed nodes return at new addresses, the other members find them before they bootstrap a mesh', () => {
   const mesh = deployed('kubernetes', { size: 5 })
   for (const number of [0, 1, 2]) {
     mesh.crash(number, false)
@@ -111,7 +114,7 @@ test('all seeds return at new addresses at once, and the other members find them
   assert.equal(meshIds(mesh), 1)
 })
 
-test('a node without seeds that loses power is found, also if it is back before any member has missed it', () => {
+test('a node without seeds is rediscovered after a power loss, even if it returns before any member detects the failure', () => {
   const mesh = deployed('grown')
   for (const idleMs of [10_000, 10_250, 10_500, 10_750]) {
     mesh.world.runFor(idleMs)
@@ -125,7 +128,7 @@ test('a node without seeds that loses power is found, also if it is back before 
 for (const areDatagramsBlocked of [false, true]) {
   for (const awayMs of [0, 3000, 60_000]) {
     const network = areDatagramsBlocked ? ' where datagrams are blocked' : ''
-    test(`a node without seeds that restarts after ${awayMs} ms is found before it founds a mesh${network}`, () => {
+    test(`a node without seeds that restarts after ${awayMs} ms is discovered before it bootstraps a mesh${network}`, () => {
       const mesh = deployed('grown', { areDatagramsBlocked })
       assert.match(status(mesh, 1).summary, /10\.0\.0\.1:6379 has no seeds/)
       mesh.world.runFor(10_000)
@@ -138,7 +141,7 @@ for (const areDatagramsBlocked of [false, true]) {
   }
 }
 
-test('a second mesh without writes joins the older one by itself, and brings none of its terms', () => {
+test('a second mesh without writes joins the older one automatically and discards its own terms', () => {
   const mesh = deployed('grown')
   const mend = restartCutOff(mesh, 0)
   runUntil(mesh, 'a second mesh', () => stateAt(mesh, 0).isReady)
@@ -151,7 +154,7 @@ test('a second mesh without writes joins the older one by itself, and brings non
 })
 
 for (const asked of [0, 1]) {
-  test(`two meshes with writes stay apart, until the younger is dissolved through node ${asked}`, () => {
+  test(`two meshes with writes stay separate until the newer one is dissolved through node ${asked}`, () => {
     const mesh = deployed('grown')
     mesh.world.runFor(2000)
     const mend = restartCutOff(mesh, 0)
@@ -187,7 +190,7 @@ for (const asked of [0, 1]) {
   })
 }
 
-test('CLUSTER MEET lets an empty mesh join one with keys, even a younger one, and leaves two with keys apart', () => {
+test('CLUSTER MEET joins an empty mesh to one with keys, even a newer one, but never merges two with keys', () => {
   const mesh = new DataMesh({
     seed: 1,
     size: 1,
@@ -223,7 +226,7 @@ for (const awayMs of [2000, 30_000]) {
     assert.deepEqual(valuesOf(mesh, 'k'), ['old', 'old', 'old'])
   })
 
-  test(`two of three nodes are replaced after ${awayMs} ms: every node names them, and one forget for each goes on`, () => {
+  test(`two of three nodes are replaced after ${awayMs} ms: every node reports them, and forgetting each once restores service`, () => {
     const mesh = deployed('render')
     for (const number of [1, 2]) mesh.crash(number, false)
     mesh.world.runFor(awayMs)
@@ -241,7 +244,7 @@ for (const awayMs of [2000, 30_000]) {
   })
 }
 
-test('the addresses that a node calls, and the nodes of other meshes that it remembers, are limited', () => {
+test('the number of beacon addresses and of tracked nodes from other meshes is bounded', () => {
   const mesh = deployed('readme')
   const { membership, otherMeshes } = mesh.nodes[0]!.mesh
   const called = new Set<string>()
@@ -263,7 +266,7 @@ test('the addresses that a node calls, and the nodes of other meshes that it rem
   assert.deepEqual([called.size, otherMeshes.count], [CALLED_MAX, STRANGERS_MAX])
 })
 
-test('a lost node stays listed at every node, also at a later one, until it is forgotten', () => {
+test('a lost node stays listed on every node, including later joiners, until it is forgotten', () => {
   const mesh = deployed('readme')
   assert.equal(status(mesh, 0).state, 'ok')
   mesh.crash(2, true)
@@ -282,7 +285,7 @@ test('a lost node stays listed at every node, also at a later one, until it is f
   assert.deepEqual(listed(), ['serving', 'serving', 'serving'])
 })
 
-test('nodes that restart with another replication-factor take that of the mesh, which one command changes', () => {
+test("nodes that restart with a different replication-factor adopt the mesh's value, which one command changes", () => {
   const lines: string[] = []
   let directives = {}
   const onLine = (_node: string, line: string) => void (/replication.factor/.test(line) && lines.push(line))
@@ -304,7 +307,7 @@ test('nodes that restart with another replication-factor take that of the mesh, 
   )
 })
 
-test('the verdict is yellow for a full node, for unequal limits, and for a setting that differs at one node', () => {
+test('health is yellow for a full node, unequal limits, or a setting that differs on one node', () => {
   const mesh = deployed('systemd', { directivesOf: () => ({ maxmemory: '100mb' }) })
   const { config } = mesh.nodes[1]!.node.state
   config.set('notify-keyspace-events', 'Ex')
@@ -322,7 +325,7 @@ test('the verdict is yellow for a full node, for unequal limits, and for a setti
   )
 })
 
-test('a node that is told to stop just after it has given up its mesh stops at once', () => {
+test('a node stops immediately if it is shut down just after abandoning its mesh', () => {
   const mesh = deployed('readme')
   const { members, membership } = mesh.nodes[2]!.mesh
   mesh.isolate(mesh.addresses[2]!, true)
@@ -331,7 +334,7 @@ test('a node that is told to stop just after it has given up its mesh stops at o
   assert.equal(membership.isRunning, false)
 })
 
-test('an order to dissolve a mesh does not hit the one that the node has joined meanwhile', () => {
+test('a dissolve command does not affect a mesh that the node has joined since', () => {
   const mesh = deployed('grown')
   const mend = restartCutOff(mesh, 0)
   const { membership, otherMeshes } = mesh.nodes[0]!.mesh

@@ -1,6 +1,7 @@
 /*
- * Rule seeds: shows that the seeds of power.ts are sharp. For each rule of disk-rules.ts it searches a seed that passes with the rule
- * and fails without it, and the same for clock-rules.ts with seeds of the data simulator. A run does not know which rule is off.
+ * Mutation testing for the simulations. For each rule in disk-rules.ts, searches for a seed of power.ts that passes
+ * with the rule and fails without it. Does the same for clock-rules.ts with the data simulator. The faults of a run are
+ * not tailored to the disabled rule.
  */
 import { CLOCK_RULES } from './clock-rules.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
@@ -9,7 +10,7 @@ import type { DISK_RULES } from './disk-rules.ts'
 import { THEMES } from './outage-themes.ts'
 import { runPower } from './power.ts'
 
-/** Found with 32 slots. What a seed does changes with the code, so the search goes on with the next seeds of the same theme. */
+/** Found with 32 slots. Code changes alter what a seed does, so the search continues with later seeds of the same theme. */
 const FIRST_SEEDS: Readonly<Record<keyof typeof DISK_RULES, number>> = {
   'acknowledgements-wait': 27,
   'own-vote': 27,

@@ -1,7 +1,7 @@
 /*
- * The placement and the persistence of a seeded run. Both follow from the seed unless the caller sets them.
+ * Derives the placement and persistence of a run from its seed, unless the caller sets them.
  *
- * Each has a random stream of its own, so forcing one on the command line changes no other choice of the setup.
+ * Each uses its own random stream, so overriding one on the command line leaves the rest of the setup unchanged.
  */
 import { SimulatedRandom } from '../support/simulated-random.ts'
 
@@ -11,7 +11,10 @@ export type PlacementMode = (typeof PLACEMENTS)[number]
 const PLACEMENT_SALT = -30
 const PERSISTENCE_SALT = -31
 const TOGETHER_SHARE = 0.7
-/** Of the runs that begin together, this share has the default, `auto`. Those with more nodes than copies may spread later. */
+/**
+ * Fraction of single-primary runs that use the default, `auto`. Those with more nodes than copies may become sharded
+ * later.
+ */
 const AUTO_SHARE = 0.75
 const PERSISTENT_SHARE = 0.3
 

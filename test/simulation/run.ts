@@ -40,7 +40,7 @@ import { isSimulatedStrategy } from './strategies.ts'
 import { runTracking } from './tracking.ts'
 import { isTroubleKind, LASTING } from './troubles.ts'
 
-/** Memory for 5,000 members that each keep a list of 5,000. */
+/** Enough for 5,000 members that each keep a list of 5,000 members. */
 const HEAP_MEGABYTES_MAX = 14_000
 const LOSS_SIZE = 100
 const LOSS_MINUTES = 10
@@ -161,7 +161,7 @@ function configurationOf(placement: string | undefined, appendonly: string | und
   return { placement, isPersistent: appendonly === undefined ? undefined : appendonly === 'yes' }
 }
 
-/** One line or one record for each run; for a failed run the whole history. */
+/** Prints one line of text or JSON per run. In text mode, failed runs also print their history. */
 function runDataMany(args: readonly string[], runOne: (options: RunOptions) => RunReport): void {
   const { values } = parseArgs({
     args: [...args],
@@ -185,7 +185,7 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       log: { type: 'boolean', default: false },
       json: { type: 'boolean', default: false },
       brief: { type: 'boolean', default: false },
-      // Set by many.ts: the number of processes, and the bundle.
+      // Interpreted by many.ts, which spawns the workers and builds the bundle.
       workers: { type: 'string' },
       slots: { type: 'string' },
     },
@@ -227,7 +227,7 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
   if (summary.failedSeeds.length > 0) process.exitCode = 1
 }
 
-/** Returns the text after the table. */
+/** Prints one table row. Returns the violations to print below the table. */
 function printProgress(workload: string, atOnce: string, report: ProgressReport): string[] {
   const { bytes, violations, errors, frames, operations, seed, slowestMs, undecided } = report
   const failures = Object.entries(errors).map(([word, count]) => `${count} ${word}`)

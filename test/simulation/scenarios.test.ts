@@ -10,7 +10,7 @@ import { SCENARIOS, type Scenario, staged } from './scenarios.ts'
 
 const SEEDS = [1, 2, 3]
 for (const scenario of Object.keys(SCENARIOS) as Scenario[]) {
-  test(`all promises are kept: ${scenario}`, () => {
+  test(`all guarantees hold: ${scenario}`, () => {
     for (const seed of SEEDS) {
       const report = runData({ seed, ...staged(scenario) })
       if (report.violations.length > 0) assert.fail(story(report))

@@ -1,6 +1,6 @@
 /*
- * Scenarios: named sequences of faults for simulated meshes, which have broken other systems. The nodes concerned and
- * the durations come from the seed.
+ * Named fault sequences that are known to have broken other distributed systems. The affected nodes and the durations
+ * derive from the seed.
  */
 import { type DataMesh, nameOf } from './data-mesh.ts'
 
@@ -29,7 +29,6 @@ class Stage {
     return this.mesh.world.rng.between(low, high)
   }
 
-  /** In random order. */
   shuffled(numbers: readonly number[] = this.numbers): number[] {
     const { rng } = this.mesh.world
     return numbers
@@ -45,7 +44,7 @@ class Stage {
     })
   }
 
-  /** Waits until the condition is true. */
+  /** Calls `run` once the condition is true. */
   when(isSo: () => boolean, run: () => void): void {
     if (isSo()) run()
     else this.after(250, () => this.when(isSo, run))
@@ -61,7 +60,7 @@ class Stage {
     this.#eachWay(number, (from, to) => this.mesh.world.mend(from, to))
   }
 
-  /** Only messages from this node are lost. */
+  /** Drops the node's outgoing messages only. */
   mute(number: number): void {
     this.#note(`mute ${nameOf(number)}`)
     for (const to of this.#others(number)) this.mesh.world.cut(this.mesh.addresses[number]!, to)
@@ -112,7 +111,7 @@ class Stage {
 }
 
 export const SCENARIOS = {
-  /** The nodes are cut off one after the other, then reconnected in another order. */
+  /** Disconnects nodes one at a time, then reconnects them in a different order. */
   'swizzle-clog'(stage: Stage): void {
     const chosen = stage.shuffled().slice(1)
     let atMs = 500
@@ -121,7 +120,7 @@ export const SCENARIOS = {
       stage.after((atMs += stage.between(200, 2500)), () => stage.unclog(number))
   },
 
-  /** The node receives all messages, and its own ones are lost. */
+  /** One node receives all messages, but everything it sends is lost. */
   'one-way'(stage: Stage): void {
     const [number] = stage.shuffled()
     stage.after(1000, () => stage.mute(number!))
@@ -141,7 +140,7 @@ export const SCENARIOS = {
     stage.after(stage.between(8000, 16_000), () => both((from, to) => world.mend(from, to)))
   },
 
-  /** Two sides without a connection, and one node connected to both. */
+  /** Two sides are partitioned from each other, while one node can reach both. */
   'two sides and one between'(stage: Stage): void {
     const { addresses, world } = stage.mesh
     const [, ...others] = stage.shuffled()
@@ -187,7 +186,7 @@ export const SCENARIOS = {
     stage.after(1000, () => next([...stage.shuffled(), ...stage.shuffled()]))
   },
 
-  /** All nodes are paused at once, and continue one after the other. */
+  /** Pauses all nodes simultaneously, then resumes them one by one. */
   'everybody stands still'(stage: Stage): void {
     stage.after(1000, () => {
       for (const number of stage.numbers) stage.freeze(number)
@@ -222,25 +221,25 @@ export const SCENARIOS = {
   },
 } as const
 
-/** The number of nodes, and of copies of each key, if it is not three. */
+/** Mesh size and replication factor, for scenarios that do not use the default of three. */
 const SIZES: Partial<Record<Scenario, readonly [nodes: number, copies: number]>> = {
   'two of three owners': [5, 3],
   'two sides and one between': [5, 5],
 }
 
-/** A scenario and its mesh, as `runData` needs them. */
+/** Returns the `runData` options for a scenario. */
 export function staged(scenario: Scenario): { scenario: Scenario; size: number; replicationFactor: number } {
   const [size, replicationFactor] = SIZES[scenario] ?? [3, 3]
   return { scenario, size, replicationFactor }
 }
 
-/** All scenarios in turn, seed by seed. */
+/** Maps seeds to scenarios round-robin. */
 export function scenarioOf(seed: number): Scenario {
   const names = Object.keys(SCENARIOS) as Scenario[]
   return names[seed % names.length]!
 }
 
-/** Runs a scenario; it is ended like faults drawn from a seed. */
+/** Runs a scenario behind the same interface as the random fault injector. */
 export class Scripted {
   readonly log: string[] = []
   readonly #stage: Stage

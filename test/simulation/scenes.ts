@@ -1,7 +1,7 @@
 /*
- * Scenes: situations and conditions that tests of simulated meshes share.
+ * Shared setup and wait helpers for simulated membership tests.
  *
- * If a mesh does not become complete, the error shows the view of each member, because a seed alone explains little.
+ * If a mesh fails to converge, the error includes each member's view, because the seed alone explains little.
  */
 import assert from 'node:assert/strict'
 import type { GossipEvent } from '../../gossip/index.ts'
@@ -9,14 +9,14 @@ import { addressOf, idOf, type MeshOptions, SimulatedMesh } from '../support/sim
 
 const STEP_MS = 250
 
-/** A mesh that grows to `size` members, one after the other. */
+/** Creates a mesh by joining `size` members one at a time. */
 export function formed(seed: number, size: number, options: Partial<MeshOptions> = {}): SimulatedMesh {
   const mesh = new SimulatedMesh({ seed, size, ...options })
   if (!mesh.formWhole()) assert.fail(`${size} members do not form a mesh: ${peerStatuses(mesh)}`)
   return mesh
 }
 
-/** A mesh with all members from the start and two seeds, after five seconds. */
+/** Creates a mesh that starts with all members and two seeds, and runs it for five seconds. */
 export function grown(seed: number, size: number, options: Partial<MeshOptions> = {}): SimulatedMesh {
   const seedsOf = () => [addressOf(0), addressOf(1)]
   const mesh = new SimulatedMesh({ seed, size, isGrown: true, seedsOf, ...options })
@@ -54,7 +54,7 @@ export function isWholeSide(mesh: SimulatedMesh, side: readonly number[]): boole
   return mesh.isWholeAmong(side.map((index) => mesh.at(index)))
 }
 
-/** One word for each member: the members it considers up, and the unreachable ones. */
+/** Summarizes the view of up to 12 members: which members are up, and how many are unreachable. */
 function peerStatuses(mesh: SimulatedMesh): string {
   const words: string[] = []
   for (const [, one] of mesh.members) {

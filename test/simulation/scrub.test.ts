@@ -92,7 +92,7 @@ function flipByte(offset: number): Damage {
   }
 }
 
-/** Changes the last byte of a text, wherever it is in the arena. */
+/** Corrupts the last byte of `text`, wherever it is in the arena. */
 function flipText(text: string): Damage {
   return ({ arena }) => {
     for (const segment of arena.bytes)
@@ -115,7 +115,7 @@ const streamWithPending = (key: string) => [
   `XREADGROUP GROUP b two COUNT 3 STREAMS ${key} >`,
 ]
 
-/** By key: the requests that make it, and its corruption. Large values have several chunks. */
+/** For each key, the requests that create it and how to corrupt it. Large values have several chunks. */
 const CASES: Readonly<Record<string, readonly [requests: (string | string[])[], damage: Damage]>> = {
   string: [['SET string value'], flipByte(0)],
   'long-string': [[`SET long-string ${LONG}`], flipByte(LONG.length - 1)],
@@ -290,14 +290,14 @@ test('a deep repair undoes no write to a key whose primary is outvoted', () => {
   assert.deepEqual(scene.call('HGET hash count', 'HGET hash a'), [`"${writeCount}"`, '"in-hash"'])
 })
 
-test('without a majority nothing is changed, and the alarm ends when the key is written', () => {
+test('without a majority nothing is changed, and the alarm clears when the key is written', () => {
   const scene = new ScrubScene(ON_DEMAND, 5)
   scene.call('SET key value')
   const primary = scene.primaryOf('key')
   const [first, second, absent] = scene.replicasOf('key')
   scene.corrupt(first!, 'key')
   scene.corrupt(second!, 'key', flipByte(1))
-  // Two of the four that answer agree with the primary, but an absent owner counts too.
+  // Two of the four that reply agree with the primary, but an absent owner counts too.
   scene.mesh.crash(scene.mesh.nodes.indexOf(absent), false)
   assert.equal(scene.deepRepair(primary).counts['no-majority'], 1)
   scene.mesh.world.runFor(70_000)
@@ -326,7 +326,7 @@ test('the keys that are remembered, listed and saved are limited', () => {
   assert.deepEqual([scene.differing.length, scene.call('DBSIZE')], [3, [':9']])
 })
 
-test('the background scrub keeps to scrub-rate within a large value, and an idle mesh stays idle', () => {
+test('the background scrub respects scrub-rate within a large value, and an idle mesh stays idle', () => {
   const scene = new ScrubScene({ 'scrub-interval': '0', 'scrub-rate': '100kb' })
   const { mesh } = scene
   scene.call('SETRANGE large 3000000 x', 'CONFIG SET scrub-interval 1000')
@@ -341,7 +341,7 @@ test('the background scrub keeps to scrub-rate within a large value, and an idle
   assert.ok(Math.abs(counters.lastPassMs - 30_000) < 3000, `${counters.lastPassMs} ms of virtual time`)
 })
 
-test('a simulation fails on different values, and on an alarm that no test has caused', () => {
+test('a simulation fails on divergent values and on an unexpected alarm', () => {
   const scene = new ScrubScene(ON_DEMAND)
   scene.call('SET key value')
   scene.corrupt(scene.replicasOf('key')[0]!, 'key')

@@ -1,6 +1,6 @@
 /*
- * The old primary stands still while its slot is handed over. When it goes on, it first runs the request in its socket.
- * Guards src/replication/recovery/leadership-transfer.ts.
+ * The old primary stalls while its slot is handed over. When it resumes, it first runs the request buffered in its
+ * socket. Guards src/replication/recovery/leadership-transfer.ts.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -9,7 +9,7 @@ import { connect, sceneOf } from './client-scene.ts'
 import { DataMesh } from './data-mesh.ts'
 import { isPrimary, repeat, replyOf, runUntil, runUntilCalm } from './data-scenes.ts'
 
-/** Less than the silence after which a node counts as failed. */
+/** Shorter than the failure detection timeout. */
 const STALL_MS = 1000
 const BUSY_MS = 5000
 const NOTICE_MS = 200
@@ -45,7 +45,7 @@ for (const [isOwner, stallMs] of [
   [true, BUSY_MS],
   [false, STALL_MS],
 ] as const) {
-  test(`a primary that ${isOwner ? 'becomes a replica' : 'loses its copy'} confirms its last write after ${stallMs} ms`, () => {
+  test(`a primary that ${isOwner ? 'becomes a replica' : 'loses its copy'} acknowledges its last write after ${stallMs} ms`, () => {
     const { mesh } = sceneOf(() => ({ placement: 'spread' }), 5, 4)
     const owns = (key: string) => mesh.nodes[OLD]!.mesh.roles.owns(slotOf(Buffer.from(key), 0, key.length))
     const keys = KEYS.filter((key) => !isPrimary(mesh, OLD, key) && owns(key) === isOwner)

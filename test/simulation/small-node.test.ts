@@ -1,5 +1,5 @@
 /*
- * Whole nodes: one restarts with too little memory for its share of the keys.
+ * Tests a node that restarts with too little memory for its share of the keys.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -34,7 +34,7 @@ function fill(mesh: DataMesh, prefix: string): void {
 }
 
 for (const [where, prefix] of Object.entries({ 'many slots': 'k', 'one slot': '{k}' })) {
-  test(`a node that is too small for its share says so before it fetches, stops, and is not ready: ${where}`, () => {
+  test(`a node too small for its share reports this up front, stops fetching, and is not ready: ${where}`, () => {
     const warnings: string[] = []
     let keysAtWarning = -1
     let maxmemory = '0'
@@ -55,7 +55,7 @@ for (const [where, prefix] of Object.entries({ 'many slots': 'k', 'one slot': '{
     const { mesh: small, node } = mesh.nodes[2]!
     const { importing } = small.replication
     mesh.world.runFor(15_000)
-    // The ceiling, and the frames that were under way.
+    // The memory ceiling plus the frames that were in flight.
     assert.ok(node.space.usedBytes() < 1.25 * MAXMEMORY + MB, `${node.space.usedBytes()} bytes`)
     assert.deepEqual([small.isReady, warnings.length, importing.missingBytes > 0], [false, 1, true])
     assert.equal(keysAtWarning, 0)

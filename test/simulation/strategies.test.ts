@@ -1,6 +1,6 @@
 /*
- * All split-brain strategies, in splits that last until both sides have decided: whichever side survives, all
- * promises are kept. `npm run sim -- data --strategy keep-oldest --lasting --seeds 100` runs more seeds.
+ * Tests every split-brain strategy with partitions that last until both sides have decided. All guarantees must hold
+ * whichever side survives. `npm run sim -- data --strategy keep-oldest --lasting --seeds 100` runs more seeds.
  */
 import assert from 'node:assert/strict'
 import { seeded } from '../support/seeded.ts'
@@ -13,7 +13,7 @@ const CHAOS_MS = 45_000
 const NAMES = Object.keys(SIMULATED_STRATEGIES) as SimulatedStrategyName[]
 
 for (const strategy of NAMES) {
-  seeded(`${strategy}: all promises are kept in a split that lasts`, [1], (seed) => {
+  seeded(`${strategy}: all guarantees hold in a long partition`, [1], (seed) => {
     const trouble = { kinds: ['split'] as const, pace: LASTING, chaosMs: CHAOS_MS }
     const report = runData({ seed, size: 5, replicationFactor: 3, strategy, ...trouble })
     if (report.violations.length > 0) assert.fail(story(report))

@@ -1,6 +1,5 @@
 /*
- * Strategies: the split-brain settings for a mesh of a given size, and the promises that each strategy adds to those
- * of every mesh.
+ * The directives that configure each split-brain strategy for a simulated mesh of a given size.
  */
 import { BUS_PORT } from './data-node.ts'
 

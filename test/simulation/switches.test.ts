@@ -1,6 +1,5 @@
 /*
- * Hinted handoff, repair and rebalance can be switched off: what happens without each of them, and after it is on
- * again.
+ * Tests disabling and re-enabling hinted handoff, repair and rebalancing.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -49,7 +48,7 @@ function set(mesh: DataMesh, name: string, text: string): void {
   for (const { node } of mesh.up) assert.equal(node.state.config.set(name, text), undefined)
 }
 
-test('with hinted-handoff no there are no hints for an unreachable owner, and its slots are compared when it is back', () => {
+test('with hinted-handoff disabled, an unreachable owner gets no hints, and its slots are compared when it returns', () => {
   const mesh = calmMesh({ 'evict-timeout': '600000', 'hinted-handoff': 'no', 'repair-interval': '0' })
   mesh.world.partition([mesh.addresses[2]!])
   mesh.world.runFor(15_000)
@@ -60,7 +59,7 @@ test('with hinted-handoff no there are no hints for an unreachable owner, and it
   assert.equal(mesh.nodes[2]!.node.space.keyCount[0], KEYS)
 })
 
-test('with repair no an owner does not get lost keys back until repair is switched on', () => {
+test('with repair disabled, an owner does not regain lost keys until repair is enabled', () => {
   const mesh = calmMesh({ repair: 'no' })
   request(mesh, 'SET', 'kept')
   awaits(mesh, () => mesh.slotsThatDiffer().length === 0, 60_000)
@@ -75,7 +74,7 @@ test('with repair no an owner does not get lost keys back until repair is switch
   assert.equal(space.keyCount[0], KEYS)
 })
 
-test('with rebalance no a joining node gets no slots until rebalance is on again, and all keys are served', () => {
+test('with rebalance disabled, a joining node gets no slots until it is enabled, and all keys are served', () => {
   const mesh = calmMesh({ ...SPREAD, rebalance: 'no' })
   request(mesh, 'SET', 'value')
   const number = mesh.grow()

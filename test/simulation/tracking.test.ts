@@ -1,4 +1,7 @@
-/* CLIENT TRACKING in a simulated mesh: each way in which a change reaches a client, and each gap. */
+/*
+ * Tests CLIENT TRACKING in a simulated mesh: every path by which an invalidation reaches a client, and every case in
+ * which one could be missed.
+ */
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -30,7 +33,7 @@ function cachedScene(options = '', directives: Directives = {}) {
   return { ...scene, client, writer }
 }
 
-test('a write at any node invalidates the key once at every node that has handed it out', () => {
+test('a write on any node invalidates the key once on every node that has served it', () => {
   const { at, client, mesh, primary, writer } = cachedScene()
   const edges = new EdgeNodes(mesh, 1)
   runUntil(mesh, 'the edge node is linked', () => edges.areCalm)
@@ -59,7 +62,7 @@ for (const isPipelined of [false, true]) {
   test(`NOLOOP does not hide a write that the client made before${isPipelined ? ', in a pipeline' : ''}`, () => {
     const { client, mesh, writer } = cachedScene('BCAST PREFIX k PREFIX other', { 'replica-leases': 'yes' })
     for (let i = 0; i < 300; i++) client.call('GET k')
-    // The names wait for the holder of the lease, and so they come later than the replies.
+    // Invalidations wait for the lease holder, so they arrive after the replies.
     writer.send('SET other 1')
     const replies: string[] = []
     const requests = ['SET k before', 'CLIENT TRACKING ON BCAST NOLOOP PREFIX z', 'SET k2 after']
@@ -96,7 +99,7 @@ test('a READONLY client that tracks keys does not cache the old copy of a replic
   assert.deepEqual(client.replies, [])
 })
 
-test('a replica answers a tracking client only for keys without an expiry', () => {
+test('a replica serves a tracking client only for keys without an expiry', () => {
   const { client, mesh, replica, writer } = cachedScene('', { 'replica-leases': 'yes' })
   writer.call('SET ends v EX 1000')
   const { leaseReads } = mesh.nodes[replica]!.mesh.routing.router
@@ -144,7 +147,7 @@ test('a full table invalidates its oldest key', () => {
   )
 })
 
-test('CLIENT TRACKING waits once for a silent primary, and is answered at once for the next client', () => {
+test('CLIENT TRACKING waits once for an unresponsive primary, and replies immediately for the next client', () => {
   const { at, mesh, primary, replica } = sceneOf()
   const clients = [at(replica), at(replica)]
   mesh.isolate(mesh.addresses[primary]!, true)
@@ -175,7 +178,7 @@ test('REDIRECT reaches a client of another node, and a lost link to it disconnec
   runUntil(mesh, 'the client is disconnected', () => client.state.isClosed)
 })
 
-test('BCAST names only the keys that the user may read', () => {
+test('BCAST reports only the keys that the user may read', () => {
   const { at, other, replica } = sceneOf()
   const [client, writer] = [at(replica), at(other)]
   writer.call('ACL SETUSER ann on nopass +@all ~own:*')
@@ -185,7 +188,7 @@ test('BCAST names only the keys that the user may read', () => {
   assert.match(client.take(), /invalidate\W+own:1\W*$/)
 })
 
-test('the primary stops collecting names when the last client has gone, and a mesh with tracking clients becomes idle', () => {
+test('the primary stops collecting invalidations when the last client disconnects, and a mesh with tracking clients can go idle', () => {
   const { client, mesh, primary } = cachedScene()
   runUntil(mesh, 'all nodes are idle', () => mesh.up.every(({ node }) => node.state.idleMode.isOn))
   mesh.world.runFor(30_000)
@@ -195,6 +198,6 @@ test('the primary stops collecting names when the last client has gone, and a me
   runUntilCalm(mesh)
 })
 
-test('no cache keeps a stale value after troubles', () => {
+test('no cache keeps a stale value after faults', () => {
   for (const seed of [1, 2]) assert.deepEqual(runTracking({ seed }).violations, [])
 })

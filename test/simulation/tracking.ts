@@ -1,7 +1,7 @@
 /*
- * Tracking: runs of the data simulator with clients that cache what they read: with the near cache of our SDK, and with the cache of
- * node-redis. Only their sockets and promises are replaced. When the mesh is at rest, no cache may hold a value that the primary
- * does not have. Keys are many and the writers stop with the troubles, so that no later write mends a missed invalidation.
+ * Data simulator runs with client-side caching, using our SDK's near cache and the node-redis cache. Only their sockets
+ * and promises are replaced. Once the mesh is idle, no cache may hold a value that differs from the primary's. There
+ * are many keys and the writers stop when the faults end, so that no later write masks a missed invalidation.
  */
 import { BasicClientSideCache } from 'redis'
 import { NearCache } from '../../src/client/near-cache.ts'
@@ -22,18 +22,18 @@ const CHAOS_MS = 6000
 const BRIEF: Pacing = { gapMsMax: 1500, lastMsMin: 20, lastMsMax: 6000, pauseMsMax: 5000 }
 const KINDS: readonly TroubleKind[] = [...CHANGES, 'busy', 'frames', 'switch']
 const KEYS = Array.from({ length: 24 }, (_, i) => `k${i}`)
-/** The deadline of a request for changed keys, and that of a client for its reply. */
+/** Covers the timeout of a peer request for changed keys plus the client's reply timeout. */
 const SILENCE_MS = 10_000
 const LOOK_MS = 40
 const PENDING_MAX = 8
 
 interface Cache {
-  /** The options of CLIENT TRACKING ON, and what precedes a read. */
+  /** The options for CLIENT TRACKING ON, and the commands to send before each read. */
   readonly options: readonly string[]
   readonly beforeRead: readonly Request[]
-  /** Undefined: it is not cached. */
+  /** Returns undefined on a cache miss. */
   get(key: string): string | null | undefined
-  /** Returns what takes the reply. */
+  /** Registers a pending read and returns the callback that stores its result. */
   expect(key: string): (value: string | null) => void
   invalidate(key: string | null): void
 }
@@ -55,7 +55,7 @@ function nearCache(options: readonly string[]): Cache {
   }
 }
 
-/** The steps are those of its method handleCache. */
+/** Mirrors the steps of `handleCache` in node-redis. */
 function cacheOfNodeRedis(): Cache {
   const cache = new BasicClientSideCache()
   return {
@@ -158,7 +158,7 @@ class CachedKeys implements Workload {
   }
 }
 
-/** Reads what it has not cached, and sometimes writes. It drops its cache with its connection, as all libraries do. */
+/** Reads keys on a cache miss and occasionally writes. Like all client libraries, it clears its cache on disconnect. */
 class CachingClient {
   readonly name: string
   readonly cache: Cache
@@ -196,10 +196,11 @@ class CachingClient {
     const value = rng.chance(0.02) ? this.#ownValue() : undefined
     if (value !== undefined) {
       this.cache.invalidate(key)
-      // With NOLOOP nobody else tells it, and a write with an open outcome may still run.
+      // With NOLOOP the client gets no invalidation for its own write, and a write with an unknown outcome may still
+      // run.
       this.#send(['SET', key, value], ({ type }) => type === 'error' && this.#disconnect())
     }
-    // The ping finds a node that has lost its power.
+    // The PING detects a node that has lost power.
     if (this.cache.get(key) !== undefined) return void (rng.chance(0.1) && this.#send(['PING']))
     const fill = this.cache.expect(key)
     for (const words of this.cache.beforeRead) this.#send(words)
@@ -224,7 +225,7 @@ class CachingClient {
     })
     this.#wire = wire
     this.#heardMs = world.nowMs
-    // Nothing is sent before the connection is open.
+    // Fill the pending queue, so that nothing is sent before the connection is open.
     this.#takers = Array.from({ length: PENDING_MAX }, () => () => {})
   }
 

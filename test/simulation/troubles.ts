@@ -1,24 +1,23 @@
 /*
- * Faults for a simulated mesh, drawn from its seed: loss, delay, partitions of any shape, crashes, freezes, wrong
- * clocks, slow nodes; several at a time, each for a while.
+ * Injects seeded random faults into a simulated mesh: packet loss, delay, arbitrary partitions, crashes, freezes, clock
+ * skew and slow nodes. Faults are temporary and may overlap.
  *
- * A fault is skipped only if it would necessarily lose acknowledged data: a quorum of the nodes keeps its data at all
- * times.
+ * A fault is skipped only if it would necessarily lose acknowledged data: a quorum of nodes always keeps its data.
  */
 import type { SimulatedWorld } from '../support/simulated-world.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 
 const PAUSE_MS_MAX = 9000
-/** The interval of the busy notices of a node's thread. */
+/** Interval at which a node's background thread sends busy notices. */
 const NOTICE_MS = 200
-/** The most nodes that may be added. */
+/** Maximum number of nodes added during a run. */
 const JOINS_MAX = 3
 const STAYING_MIN = 3
-/** The scales of wrong clocks: seconds, a minute, an hour, a day, a year. */
+/** Magnitudes of clock skew: seconds, a minute, an hour, a day, a year. */
 const SKEWS_MS_MAX = [2500, 50_000, 3_600_000, 86_400_000, 365 * 86_400_000]
-/** The share of clock steps that hit all nodes, as when their time server is wrong. */
+/** Fraction of clock steps that affect all nodes, as a faulty time server would. */
 const ALL_CLOCKS_SHARE = 0.3
-/** The share of runs in which wrong clocks outlast the other faults. */
+/** Fraction of runs in which clock skew remains after the other faults are healed. */
 const LASTING_SKEW_SHARE = 0.3
 
 /** The time between two faults, and the duration of each. */
@@ -26,14 +25,14 @@ export interface Pacing {
   readonly gapMsMax: number
   readonly lastMsMin: number
   readonly lastMsMax: number
-  /** The longest freeze, if it is not the usual one. */
+  /** Overrides the maximum duration of a freeze. */
   readonly pauseMsMax?: number
 }
 
-/** Several at a time, and rarely a cut-off long enough for an eviction. */
+/** Overlapping faults. Partitions are rarely long enough to cause an eviction. */
 export const RESTLESS: Pacing = { gapMsMax: 3500, lastMsMin: 300, lastMsMax: 16_000 }
 
-/** One at a time, long enough for the mesh to evict the smaller side. */
+/** Infrequent faults that last long enough for the mesh to evict the minority side. */
 export const LASTING: Pacing = { gapMsMax: 50_000, lastMsMin: 25_000, lastMsMax: 60_000 }
 
 export type TroubleKind =
@@ -47,9 +46,9 @@ export type TroubleKind =
   | 'kill'
   | 'power'
   | 'freeze'
-  /** A command blocks the event loop, and the thread sends busy notices. */
+  /** A command blocks the event loop while the background thread sends busy notices. */
   | 'busy'
-  /** Links stall again and again, as TCP does when packets are lost (MESH CHAOS DROP). */
+  /** Links stall repeatedly, as TCP does under packet loss (MESH CHAOS DROP). */
   | 'frames'
   /** Links between running nodes are reset, and often only one end notices. */
   | 'reset'
@@ -65,16 +64,16 @@ export const TROUBLES: readonly TroubleKind[] = [
   ...(['kill', 'power', 'freeze', 'clock', 'slow', 'kill', 'freeze', 'reset'] as const),
 ]
 
-/** Slots change their owners during another fault. */
+/** The default faults plus joins and leaves, so that slots change owners during other faults. */
 export const CHANGES: readonly TroubleKind[] = ['join', 'leave', 'join', 'leave', ...TROUBLES]
 
-/** Nodes run long commands during another fault. */
+/** The default faults plus long-running commands. */
 export const HELD_UP: readonly TroubleKind[] = ['busy', 'busy', 'busy', 'busy', ...TROUBLES]
 
-/** Links stall during another fault. */
+/** The default faults plus link stalls. */
 export const LOST_FRAMES: readonly TroubleKind[] = ['frames', 'frames', 'frames', 'frames', ...TROUBLES]
 
-/** The same faults, and about as many switches of the placement as a third of them. */
+/** Adds placement switches, so that they make up about a third of the result. */
 export function withSwitches(kinds: readonly TroubleKind[]): TroubleKind[] {
   return [...kinds, ...Array.from({ length: kinds.length >> 1 }, () => 'switch' as const)]
 }
@@ -94,7 +93,7 @@ export class Troubles {
   readonly #pace: Pacing
   #isOver = false
   #hasShiftedClocks = false
-  /** The functions that end the present faults. */
+  /** Callbacks that undo the active faults. */
   readonly #undo = new Set<() => void>()
 
   constructor(mesh: DataMesh, kinds: readonly TroubleKind[], pace: Pacing) {
@@ -105,7 +104,7 @@ export class Troubles {
     this.#next()
   }
 
-  /** Ends all faults: the network is complete, and all nodes run. In most runs the clocks are right too. */
+  /** Heals the network and brings all nodes back. In most runs, also corrects the clocks. */
   end(): void {
     this.#isOver = true
     for (const undo of [...this.#undo]) undo()
@@ -130,7 +129,7 @@ export class Troubles {
     })
   }
 
-  /** Lasts until `undo` is called: after a while, or at the end of all faults. */
+  /** Calls `undo` after a random duration or when all faults end, whichever comes first. */
   #last(limitMs: number, undo: () => void): void {
     const once = (): void => {
       if (this.#undo.delete(once)) undo()
@@ -208,7 +207,7 @@ export class Troubles {
     this.#mesh.leave(number, patienceMs)
   }
 
-  /** `isSpokenFor`: only the event loop is blocked, and the thread sends busy notices. */
+  /** With `sendsBusyNotices`, only the event loop is blocked and the background thread keeps running. */
   #freeze(number: number, isSpokenFor: boolean): void {
     if (!this.#mesh.isUp(number) || this.#mesh.isPaused(number)) return
     const address = this.#mesh.addresses[number]!
@@ -222,7 +221,7 @@ export class Troubles {
     })
   }
 
-  /** Returns the function that ends it. */
+  /** Returns a function that stops the notices. */
   #speakFor(number: number): () => void {
     const node = this.#mesh.nodes[number]!
     const sinceMs = this.#world.nowMs
@@ -239,7 +238,7 @@ export class Troubles {
     }
   }
 
-  /** A step of one wall clock or of all. Half of the steps are undone, some of them within a moment. */
+  /** Steps the wall clock of one node or all nodes. Half of the steps are reverted, some almost immediately. */
   #shiftClock(number: number): void {
     const { rng } = this.#world
     const offsetMs = rng.between(-1, 1) * SKEWS_MS_MAX[rng.below(SKEWS_MS_MAX.length)]!
@@ -272,7 +271,7 @@ export class Troubles {
     })
   }
 
-  /** In both directions. */
+  /** Calls `action` for both directions of each of the node's links. */
   #eachLinkOf(number: number, act: (from: string, to: string) => void): void {
     const own = this.#mesh.addresses[number]!
     for (const address of this.#mesh.addresses) {

@@ -1,5 +1,6 @@
 /*
- * ACL users in a mesh: one set for all nodes, every way in, nodes that were away, and edge keys.
+ * Tests ACL users in a mesh: one user set for all nodes, enforcement on every request path, returning nodes, and edge
+ * keys.
  */
 
 import assert from 'node:assert/strict'
@@ -32,7 +33,7 @@ function namesAt({ node }: DataNode): string {
   return String(node.state.users.all().map(({ name }) => name))
 }
 
-test('a user without the right is refused every command: direct, forwarded, in MULTI and in a script', () => {
+test('a user without permission is refused every command: direct, forwarded, in MULTI and in a script', () => {
   const { at, mesh, primary, replica } = sceneOf()
   const admin = at(primary)
   const rows = mesh.nodes[0]!.node.table.byNumber.filter(
@@ -73,7 +74,7 @@ test('a SELECT that is refused only at EXEC does not change the database of the 
   }
 })
 
-test('a request that is split by node is refused as a whole, and a script takes the rules of its user along', () => {
+test("a request that is split by node is refused as a whole, and a forwarded script carries its user's rules", () => {
   const { at, mesh } = sceneOf(() => ({ placement: 'spread' }))
   const admin = at(0)
   admin.call('ACL SETUSER u on >p +@all -incr ~a*')
@@ -84,7 +85,7 @@ test('a request that is split by node is refused as a whole, and a script takes 
   assert.match(admin.call('DBSIZE'), /\b0$/)
   const script = "return redis.call('incr', KEYS[1])"
   const sha = /[0-9a-f]{40}/.exec(client.call(['SCRIPT', 'LOAD', script]))![0]
-  // The primaries get the text again after their -NOSCRIPT.
+  // The script source is resent to the primaries after their -NOSCRIPT.
   for (const { node } of mesh.up.slice(1)) node.state.scripting.cache.catalog.clear(mesh.world.nowMs)
   for (const key of keys) assert.match(client.call(['EVALSHA', sha, '1', key]), NO_COMMAND)
   assert.match(client.call('XREADGROUP COUNT 1 GROUP g STREAMS STREAMS b >'), /NOPERM/)
@@ -110,7 +111,7 @@ test('a change at any node reaches all nodes, ends the sessions of a deleted use
   assert.match(admin.call('ACL SETUSER v'), /NOREPLICAS ACL changes all nodes/)
 })
 
-test('a node that restarts with an old file admits no deleted user, also before it has heard the mesh', () => {
+test('a node that restarts with an old file admits no deleted user, even before it has synced with the mesh', () => {
   const { at, mesh, other, replica } = sceneOf(() => ({ user: 'old on >p +@all ~*\nkept on >p +ping' }))
   at(replica).call('ACL DELUSER old')
   mesh.crash(other, false)
@@ -126,7 +127,7 @@ test('a node that restarts with an old file admits no deleted user, also before 
   assert.match(at(other).call('AUTH kept p'), /OK/)
 })
 
-test('the file of the node that has started last gives the users of all nodes', () => {
+test('the file of the most recently started node defines the users on all nodes', () => {
   let user = 'a on >p\nb on >p'
   const { at, mesh, other } = sceneOf(() => ({ user }))
   at(other).call('ACL SETUSER c')
@@ -186,7 +187,7 @@ function edgeScene(rules: string) {
   }
 }
 
-/** What an attacker sends who has taken over the edge node. Returns the reply or the failure. */
+/** Sends a request as an attacker who controls the edge node. Returns the reply or the failure. */
 function forge(
   mesh: DataMesh,
   edge: DataNode,
@@ -204,7 +205,7 @@ function forge(
   return reply!
 }
 
-test('the clients of a node with an edge key may do only what its user may, and it has no hash of an administrator', () => {
+test("clients of a node with an edge key are limited to that key's user, and the node has no administrator password hash", () => {
   const { admin, edge, mesh } = edgeScene('+@all -@admin -flushall ~a* &c*')
   const client = connect(mesh, edge)
   assert.match(client.call('SET a 1'), /OK/)
@@ -284,7 +285,7 @@ test('data nodes check every request of a link with an edge key against its user
     assert.equal(isOpenToEdgeKeys(verb), false, verb.name)
 })
 
-test('a signature that one node has taken is refused by the others', () => {
+test('a signature that one node has accepted is refused by the others', () => {
   const { mesh } = sceneOf()
   const timeMs = Math.floor(mesh.nodes[0]!.mesh.clock.wallMs())
   const use = (number: number): string => {

@@ -10,7 +10,7 @@ import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import type { Keyspace } from '../../src/store/keyspace.ts'
 import type { DataNode } from './data-node.ts'
 
-/** The keys, as latin1, that have different values under one term and version at two of these nodes. */
+/** Returns the keys (as latin1) for which two nodes have the same term and version but different values. */
 export function keysWithDifferentValues(nodes: readonly DataNode[]): string[] {
   const values = new Map<string, string>()
   const differing = new Set<string>()

@@ -1,6 +1,6 @@
 /*
- * Workload: what the clients of a run of the data simulator ask, and how their replies are judged. The usual workload
- * writes and reads single keys.
+ * A workload defines the requests that clients send in a data simulator run and how the resulting history is checked.
+ * The default workload reads and writes single keys.
  */
 
 import { checkHistory } from './check-history.ts'
@@ -20,13 +20,13 @@ export interface Workload {
   > & {
     thinkMsMax?: number
   })[]
-  /** Sent once, before the troubles begin. */
+  /** Sent once, before fault injection begins. */
   readonly firstRequests: readonly Request[]
-  /** Sent to every node when all is calm again. */
+  /** Sent to every node once the mesh is stable again. */
   readonly lastRequests: readonly Request[]
-  /** Each owner purges tombstones in its own time, so only their entries must become equal. */
+  /** Owners purge tombstones independently, so only their live entries must converge. */
   readonly purgesTombstones?: boolean
-  /** Called when the troubles begin. */
+  /** Called when fault injection begins. */
   watch?(mesh: DataMesh, edgeAddresses: readonly string[]): void
   onTroublesOver?(mesh: DataMesh): void
   judge(history: readonly Operation[]): { violations: readonly string[]; undecided: readonly string[] }

@@ -1,4 +1,6 @@
-/* Tests of the simulated world itself, on which all simulations rely. */
+/*
+ * Tests the simulator itself, on which all simulations rely.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import fc from 'fast-check'
@@ -17,7 +19,7 @@ interface ReceivedBatches {
   readonly text: string
 }
 
-/** A world whose hosts record everything they receive. */
+/** Creates a simulation whose hosts record everything they receive. */
 function worldOf(options: Partial<WorldOptions> = {}, addresses = [A, B, C]) {
   const world = new SimulatedWorld({ seed: 1, ...options })
   const received = new Map<string, ReceivedBatches[]>()
@@ -47,7 +49,7 @@ const bytesOf = (text: string) => Buffer.from(text, 'latin1')
 
 // Order and determinism
 
-test('events run in the order of their times, and at equal times in the order of scheduling', () => {
+test('events run in time order, with ties in scheduling order', () => {
   fc.assert(
     fc.property(fc.array(fc.option(fc.integer({ min: 0, max: 20 })), { maxLength: 300 }), (script) => {
       const queue = new SimulatedQueue<string>()
@@ -65,7 +67,7 @@ test('events run in the order of their times, and at equal times in the order of
   )
 })
 
-test('the queue grows past its first size and keeps its order', () => {
+test('the queue grows past its initial size and stays ordered', () => {
   const queue = new SimulatedQueue<number>()
   const rng = new SimulatedRandom(5)
   const times = Array.from({ length: 10_000 }, () => rng.below(1000))
@@ -105,7 +107,7 @@ function chatterOf(seed: number): number {
   return world.traceHash
 }
 
-test('one seed is one run, another seed another', () => {
+test('the same seed reproduces the same run, and a different seed gives a different run', () => {
   const first = chatterOf(42)
   assert.equal(chatterOf(42), first)
   assert.equal(chatterOf(42), first)
@@ -128,7 +130,7 @@ test('random numbers are uniform, in range, and different for every salt', () =>
 
 // Time
 
-test('timers run at their time, zero delays later than the call, and script steps among them', () => {
+test('timers fire on time, zero-delay timers fire asynchronously, and script steps interleave with them', () => {
   const { world, ports } = worldOf()
   const log: string[] = []
   ports(A).after(30, () => log.push(`thirty ${world.nowMs}`))
@@ -163,7 +165,7 @@ test('runUntil ends when the predicate holds, or at its limit', () => {
   assert.equal(world.nowMs, 100)
 })
 
-test('monotonic clocks run equally fast from different zeros; wall clocks are skewed, drift and jump', () => {
+test('monotonic clocks run at the same rate from different origins; wall clocks are skewed, drift and jump', () => {
   const world = new SimulatedWorld({ seed: 1, wallStartMs: 1000 })
   const right = world.portsFor(A)
   const wrong = world.portsFor(B, { skew: { offsetMs: -500, driftPpm: 1000 } })
@@ -292,7 +294,7 @@ test('datagrams, streams and bytes are counted by address', () => {
 
 // Pause, crash, restart
 
-test('a resumed host runs first its timers and then what arrived, in order', () => {
+test('a resumed host runs its timers first, then handles queued messages in order', () => {
   const { world, ports, received } = worldOf({ links: { latencyMsMin: 1, latencyMsMax: 1 } })
   ports(B).after(50, () => received(B).push({ atMs: world.nowMs, text: 'timer 50' }))
   ports(B).after(20, () => received(B).push({ atMs: world.nowMs, text: 'timer 20' }))
@@ -465,7 +467,7 @@ test('streams that a paused host had not read before it crashed fail at their se
   assert.deepEqual(texts(A), [`failed ${B}`])
 })
 
-test('a paused host takes streams until its buffers are full; then they fail', () => {
+test('a paused host accepts streams until its buffers are full; then they fail', () => {
   const { world, ports, texts } = worldOf({ limits: { streamBufferBytesMax: 2500 } })
   world.pause(B)
   for (let at = 0; at < 4; at++) ports(A).sendStream(B, new Uint8Array(1000))

@@ -1,10 +1,12 @@
-/* Whole nodes: writes at different consistency levels that run in one turn, or travel in one forwarded frame. */
+/*
+ * Tests writes at different consistency levels that run in one pipeline batch or share one forwarded frame.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { encodeRequest } from '../support/reply.ts'
 import { sceneOf } from './client-scene.ts'
 
-test('each write of a pipeline is confirmed at its own level', () => {
+test('each write in a pipeline is acknowledged at its own level', () => {
   for (const entry of ['primary', 'replica'] as const) {
     for (const keys of [
       ['free', 'strict'],

@@ -1,9 +1,13 @@
 /*
- * npm run soak:bullmq -- [--minutes 10] [--placement spread] [--rate 60] [--logs]: BullMQ 5 and 6 on three nodes, while each
- * node in turn is killed and restarted empty. The rate is in jobs a second. `--logs` prints the logs of the nodes. The exit code
- * is 1 if a job has one of the defects of job-ledger.ts, or if the mesh has not confirmed nearly all jobs.
+ * Soak test that runs BullMQ 5 and 6 on three nodes while each node in turn is killed and restarted empty.
  *
- * `--blackouts 100`: the nodes have disks, and all three are killed at once, so many times. Clients also increment counters.
+ *   npm run soak:bullmq -- [--minutes 10] [--placement spread] [--rate 60] [--logs]
+ *
+ * The rate is in jobs per second. `--logs` prints the node logs. Exits with 1 if a job shows one of the anomalies in
+ * job-ledger.ts, or if too few jobs were acknowledged.
+ *
+ * `--blackouts N` enables persistence and kills all three nodes simultaneously N times. Clients also increment
+ * counters.
  */
 
 import assert from 'node:assert/strict'
@@ -22,15 +26,15 @@ import { LoadedFlows, LoadedQueue } from './loaded-queue.ts'
 const QUEUE_COUNT = 6
 const PACE_MS = 10
 const CALM_MS = 5000
-/** A node returns before the others have missed it, while they take over, or long after. */
+/** Downtimes that bring a node back before its failure is detected, during failover, or long afterward. */
 const DOWN_MS = [3000, 0, 8000, 700]
 const REJOIN_MS = 120_000
 /** BullMQ needs up to 90 s to find a stalled job. */
 const DRAIN_MS = 150_000
 const CONFIRMED_SHARE_MIN = 0.95
-/** For each queue. Between blackouts the mesh serves only for moments, and the workers of a slow machine would never catch up. */
+/** Per queue. The mesh is only briefly available between blackouts, so without a cap slow workers would never catch up. */
 const BACKLOG_MAX = 200
-/** A blackout can lose only what was confirmed before it. */
+/** Minimum progress between blackouts. Without newly acknowledged writes, a blackout has nothing to lose. */
 const PROGRESS_MIN = 5
 
 const { values: flags } = parseArgs({
@@ -80,7 +84,7 @@ async function killInTurn(mesh: MeshProcesses, endMs: number): Promise<number> {
   }
 }
 
-/** Each time under load: each count of `progress` has grown since the last start. */
+/** Kills all nodes repeatedly under load, each time waiting until every `progress` counter has advanced. */
 async function killAll(mesh: MeshProcesses, progress: () => number[]): Promise<number> {
   const { members } = mesh
   for (let kills = 1; kills <= Number(flags.blackouts); kills++) {
@@ -100,7 +104,7 @@ async function killAll(mesh: MeshProcesses, progress: () => number[]): Promise<n
   return Number(flags.blackouts)
 }
 
-/** One client that increments its key without a pause. A reply that is not above the one before shows a lost increment. */
+/** A client that increments its key in a tight loop. A reply no greater than the previous one reveals a lost increment. */
 class Counter {
   confirmedCount = 0
   lostCount = 0
@@ -136,7 +140,7 @@ function produce(queues: readonly (LoadedQueue | LoadedFlows)[]): NodeJS.Timeout
   }, PACE_MS)
 }
 
-/** Prints the figures. True: the run has passed. */
+/** Prints the stats and returns whether the run passed. */
 async function report(
   queues: readonly LoadedQueue[],
   flows: LoadedFlows | undefined,
@@ -183,7 +187,7 @@ async function report(
 }
 
 async function soak(mesh: MeshProcesses): Promise<void> {
-  // A spread mesh refuses flows over queues, and knows only the default prefix as a key group.
+  // In sharded mode, flows across queues are refused and only the default prefix is a key group.
   const isSpread = flags.placement === 'spread'
   const nodesFrom = (first: number) => range(3).map((step) => addressOf(mesh.at((first + step) % 3)))
   const queues = range(QUEUE_COUNT).map((i) => {
@@ -239,5 +243,5 @@ try {
   await mesh.kill()
   rmSync(folder, { recursive: true, force: true })
 }
-// The clients would try to reconnect for ever.
+// Otherwise the clients would keep reconnecting forever.
 process.exit()

@@ -1,6 +1,7 @@
 /*
- * node --import tsx test/soak/disk-bytes.ts: the scenes of test/simulation/disk-bytes.test.ts, with real processes and real files.
- * They start thousands of nodes, so only `npm run test:long -- --thorough` runs them.
+ * Runs the scenarios of test/simulation/disk-bytes.test.ts with real processes and files. They start thousands of
+ * nodes, so only `npm run test:long -- --thorough` includes them. To run directly: `node --import tsx
+ * test/soak/disk-bytes.ts`.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -45,7 +46,7 @@ async function call(server: ChildServer, ...requests: string[]): Promise<string>
   return reply
 }
 
-/** The first state that the node serves, or its output if it ends instead. */
+/** Returns the first state that the node serves, or its output if it exits instead. */
 async function outcomeOf(server: ChildServer): Promise<string> {
   let reply = ''
   const isAnswered = async (): Promise<boolean> => {
@@ -94,7 +95,7 @@ async function inMesh(damage: string): Promise<void> {
   )
   const { members } = mesh
   const [primary, absent] = await mesh.byRank()
-  // This replica has none of the writes, so only one sound copy is left.
+  // This replica misses all the writes, so only one intact copy will remain.
   await absent!.kill()
   const last = (await write(primary!.server)).at(-1)
   await mesh.kill()

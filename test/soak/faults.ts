@@ -1,9 +1,9 @@
 /*
- * Soak faults: faults of a real mesh from a seed, one after the other: a node is killed, frozen or cut off, or its
- * links are disturbed. The mesh must recover before the next fault begins.
+ * Injects seeded faults into a real mesh, one at a time: a node is killed, frozen or partitioned, or its links are
+ * degraded. The mesh must recover before the next fault begins.
  *
  * Two nodes are never empty at the same time, so no acknowledged write may be lost. Some nodes are never killed, so
- * that their memory can be measured from start to end.
+ * that their memory can be tracked over the whole run.
  */
 import type { MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
 import type { Prng } from '../support/prng.ts'
@@ -19,7 +19,7 @@ export type FaultKind = 'kill' | 'freeze' | 'cut' | 'one-way' | 'drop' | 'delay'
 
 export const ALL_FAULTS: readonly FaultKind[] = ['kill', 'freeze', 'cut', 'one-way', 'drop', 'delay']
 
-/** The present phase: a fault, the recovery after it, or calm. */
+/** A phase of the run: no fault (`calm`), an active fault, or the recovery after one. */
 export type PhaseName = 'calm' | FaultKind | `after ${FaultKind}`
 
 export class Faults {
@@ -27,7 +27,7 @@ export class Faults {
   readonly #mesh: MeshProcesses
   readonly #prng: Prng
   readonly #say: (line: string) => void
-  /** Only this node and those after it may be killed. */
+  /** Only nodes with this index or higher may be killed. */
   readonly #firstMortal: number
   readonly #enter: (phase: PhaseName) => void
 
@@ -49,7 +49,7 @@ export class Faults {
     return [...this.counts.values()].reduce((sum, one) => sum + one, 0)
   }
 
-  /** Runs until that time. Resolves when the mesh has recovered, and rejects if it does not. */
+  /** Injects faults until `untilMs`. Resolves once the mesh has recovered, and rejects if it does not. */
   async run(untilMs: number, kinds: readonly FaultKind[] = ALL_FAULTS): Promise<void> {
     for (;;) {
       await pause(this.#prng.between(GAP_MS_MIN, GAP_MS_MAX))
@@ -58,7 +58,7 @@ export class Faults {
     }
   }
 
-  /** Each fault with its longest duration at every node: afterwards no node needs larger buffers. */
+  /** Injects every fault on every eligible node for the maximum duration, so that all buffers reach their peak size. */
   async drill(kinds: readonly FaultKind[] = ALL_FAULTS): Promise<void> {
     for (const kind of kinds) {
       for (const victim of this.#victimsOf(kind)) {
@@ -116,7 +116,7 @@ export class Faults {
   }
 }
 
-/** A command to the fault injection of a node (MESH CHAOS). */
+/** Sends a MESH CHAOS subcommand to the node. */
 export async function order(member: MeshMember, ...words: readonly string[]): Promise<void> {
   const client = await member.connect()
   const { value } = await client.call('MESH', 'CHAOS', ...words)

@@ -16,25 +16,25 @@ function defectsOf(stored: StoredJob[], change: (ledger: JobLedger) => void = ()
   return DEFECTS.filter((defect) => found[defect].length > 0)
 }
 
-test('a completed job has no defect, also if it was done twice', () => {
+test('a completed job is not a violation, even if it ran twice', () => {
   assert.deepEqual(
     defectsOf([JOB], (ledger) => ledger.onDone(7)),
     [],
   )
 })
 
-test('a confirmed job is lost if it is missing, or if another job has its id', () => {
+test('an acknowledged job is lost if it is missing or another job has its ID', () => {
   assert.deepEqual(defectsOf([]), ['lost'])
   assert.deepEqual(defectsOf([{ ...JOB, serial: 8 }]), ['lost'])
 })
 
-test('a job is stranded in no state, in two states, and in any state but completed', () => {
+test('a job is stranded if it is in no state, in two states, or in any state but completed', () => {
   for (const states of [[], ['wait', 'completed'], ['active'], ['failed']]) {
     assert.deepEqual(defectsOf([JOB, { id: '2', serial: 8, states }]), ['stranded'])
   }
 })
 
-test('a completed job must have been done and announced, and must not run again', () => {
+test('a completed job must have run and been announced, and must not run again', () => {
   assert.deepEqual(
     defectsOf([JOB], (ledger) => ledger.doneCounts.clear()),
     ['never done'],
@@ -49,7 +49,7 @@ test('a completed job must have been done and announced, and must not run again'
   )
 })
 
-test('a failed job is accepted only if it was done and a failover has failed its completion', () => {
+test('a failed job is accepted only if it ran and a failover made its completion fail', () => {
   const failed = { ...JOB, states: ['failed'], failedReason: 'TIMEOUT no reply' }
   assert.deepEqual(defectsOf([failed]), [])
   assert.deepEqual(defectsOf([{ ...failed, failedReason: 'job stalled' }]), ['stranded'])

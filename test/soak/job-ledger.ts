@@ -1,13 +1,13 @@
 /*
- * Job ledger: what the producers and workers of one queue have seen, compared with what the queue holds at the end.
+ * Records what the producers and workers of one queue observed, and compares it with the queue's final contents.
  *
- * The producer gives each job a serial number, and the server gives it an id. A client that sends `add` again after a lost
- * connection may create two ids for one serial number.
+ * The producer assigns each job a serial number, and the server assigns it an ID. A client that resends `add` after
+ * losing its connection may create two IDs for one serial number.
  */
 
 export interface StoredJob {
   readonly id: string
-  /** Undefined: the job has no data. */
+  /** Undefined if the job's data is missing. */
   readonly serial: number | undefined
   /** The lists and sets that hold the id. */
   readonly states: readonly string[]
@@ -18,19 +18,25 @@ export const DEFECTS = ['lost', 'never done', 'stranded', 'run after completion'
 export type Defect = (typeof DEFECTS)[number]
 
 export class JobLedger {
-  /** The id of each serial number whose `add` has returned. */
+  /** Maps serial number to job ID for every acknowledged `add`. */
   readonly confirmed = new Map<number, string>()
-  /** How often a worker has done each serial number. */
+  /** Number of times each serial number was processed. */
   readonly doneCounts = new Map<number, number>()
-  /** Ids whose completion the server has confirmed to a worker, with the attempt that completed. */
+  /** Maps job ID to attempt number for every completion that the server acknowledged to a worker. */
   readonly completed = new Map<string, number>()
-  /** Ids whose completion was read from the stream of events. */
+  /** IDs whose completion appeared in the event stream. */
   readonly announced = new Set<string>()
-  /** Starts of a job that a worker had fetched before another one completed it. BullMQ holds such a job while it reconnects. */
+  /**
+   * Jobs fetched before another worker completed them, but started afterward. BullMQ holds fetched jobs while it
+   * reconnects.
+   */
   lateStartCount = 0
   readonly #revived: string[] = []
 
-  /** `attempt`: how often the server has handed the job out. If it loses a completion, the next attempt is not below that one. */
+  /**
+   * `attempt` counts how often the server has handed out the job. One at or above the completed attempt means the
+   * completion was lost.
+   */
   onStarted(id: string, attempt: number): void {
     const completed = this.completed.get(id)
     if (completed === undefined) return
@@ -42,13 +48,13 @@ export class JobLedger {
     this.doneCounts.set(serial, (this.doneCounts.get(serial) ?? 0) + 1)
   }
 
-  /** The job was done, but its completion got an error of a failover. BullMQ takes that error for a failure of the job. */
+  /** The job was processed, but reporting its completion hit a failover error, which BullMQ records as a job failure. */
   isDoneButFailed({ failedReason = '', serial, states }: StoredJob): boolean {
     const isDone = serial !== undefined && this.doneCounts.has(serial)
     return isDone && states.join() === 'failed' && /^(?:TIMEOUT|TRYAGAIN|CLUSTERDOWN) /.test(failedReason)
   }
 
-  /** The ids with each defect. */
+  /** Returns the affected job IDs for each anomaly. */
   audit(stored: readonly StoredJob[]): Record<Defect, string[]> {
     const serials = new Map(stored.map(({ id, serial }) => [id, serial]))
     const confirmed = [...this.confirmed]

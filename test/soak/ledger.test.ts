@@ -1,5 +1,5 @@
 /*
- * Tests of the ledger, the checker of a soak: it reports every wrong reply, and no right one.
+ * Tests the ledger, the soak test's checker: it must flag every wrong reply and no correct one.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -123,7 +123,7 @@ test('an unexpected error counts as a failure', () => {
   assert.equal(desk.ledger.violations.length, 1)
 })
 
-test('a key with an unknown outcome gets a last value with an expiry, and is dropped once that is confirmed', () => {
+test('a key with an unknown outcome gets a final value with an expiry, and is dropped once that is acknowledged', () => {
   for (const look of [REFUSED, UNKNOWN, NIL]) {
     const desk = new Desk()
     desk.put()
@@ -154,7 +154,7 @@ test('a key with an unknown outcome gets a last value with an expiry, and is dro
   }
 })
 
-test('a key with an unknown outcome that was read with all others gets its last value after its last read, and once', () => {
+test('a key with an unknown outcome that is part of a full read gets its final value once, after its last read', () => {
   const desk = new Desk()
   const { ledger } = desk
   const before = desk.put()

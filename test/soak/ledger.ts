@@ -1,10 +1,10 @@
 /*
- * Soak ledger: the expected value of every key according to the replies, to check a workload that runs for hours.
+ * Tracks the expected value of every key, to check a workload that runs for hours.
  *
- * Each key has one request at a time, so its expected reply is known exactly without a history. An unknown outcome
- * (no reply, or -TIMEOUT) leaves two possible replies, and the write may still take effect later: such a key is read
- * again after a while, and a new name takes its place. Its last value has an expiry, so that abandoned names leave
- * nothing in the nodes, whose memory is measured. A key with an expiry is only read until it is gone.
+ * Each key has at most one request in flight, so its expected reply is known exactly without keeping a history. An
+ * unknown outcome (no reply, or -TIMEOUT) leaves two possible values, and the write may still take effect later. Such a
+ * key is retired: a new key replaces it, and it is read once more after a delay. Finally it is overwritten with a short
+ * TTL, so that retired keys do not distort the memory measurements. A key with a TTL is only read until it expires.
  */
 import { conclude, type Operation } from '../simulation/history.ts'
 import { modelOf, readOf } from '../simulation/models.ts'
@@ -12,15 +12,15 @@ import type { Prng } from '../support/prng.ts'
 import { type Reply, show } from '../support/reply.ts'
 import { endsAfterMs, KIND_LETTERS, writeOf } from './requests.ts'
 
-/** Clocks and messages are not exact: a key may expire this much earlier or later than its time. */
+/** Tolerance for clock error and latency: a key may expire this much early or late. */
 const EARLY_MS = 100
 const LATE_MS = 1000
 /** After this time a write with an unknown outcome has taken effect or never will. */
 const DOUBT_MS = 15_000
 const DOUBTS_MAX = 20_000
-/** The expiry of the last value of an abandoned key: a tombstone may be kept for hours, an expired key is not. */
+/** TTL used to clean up a retired key. DEL would leave a tombstone that may be kept for hours; expiry does not. */
 const FAREWELL_MS = 1000
-/** The key is no longer in use. */
+/** The `index` of a key that is no longer in use. */
 const GONE = -1
 const VIOLATIONS_MAX = 100
 const STORY_MAX = 8
@@ -32,21 +32,21 @@ const NONE = ''
 
 interface Key {
   readonly name: string
-  /** Its index among all keys, or GONE: it is read once more, and then only waits for its expiry. */
+  /** Position among the active keys, or RETIRED if only the final read and cleanup remain. */
   at: number
   /** The possible values; more than one if the outcome of a write is unknown. */
   states: readonly string[]
-  /** When the key may be gone, and when it must be. */
+  /** The earliest and latest time at which the key may expire. */
   endsFromMs: number
   endsByMs: number
   isBusy: boolean
-  /** The key has failed once: further failures are not reported. */
+  /** Set after the key's first violation, to suppress further reports. */
   isOut: boolean
-  /** The key is read for the last time: earlier requests that read all keys do not count as that. */
+  /** Set for a retired key's final read. Reads from `readsOfAll` do not count as final. */
   isLast: boolean
-  /** The last request and its result. */
+  /** The most recent requests and their replies. */
   readonly story: string[]
-  /** An expiry was set, and its outcome is unknown. */
+  /** Set if a write with a TTL had an unknown outcome. */
   mayEnd: boolean
 }
 
@@ -61,15 +61,15 @@ export class Ledger {
   openCount = 0
   lostCount = 0
   resurrectedCount = 0
-  /** Unexpected replies, by their first words. */
+  /** Number of failed requests by truncated error text. */
   readonly failures = new Map<string, number>()
-  /** Keys with an unknown outcome that were dropped without a read because there were too many. */
+  /** Keys with an unknown outcome that were dropped unverified because too many were queued. */
   unseenCount = 0
   readonly violations: string[] = []
   readonly #prng: Prng
   readonly #keys: Key[]
   readonly #unconfirmed: { key: Key; sinceMs: number }[] = []
-  /** Abandoned keys that are still read. */
+  /** Retired keys waiting for their cleanup write. */
   readonly #retired: Key[] = []
   #names: number
   #values = 0
@@ -87,7 +87,7 @@ export class Ledger {
     return failed === 0 ? 0 : failed / (failed + this.doneCount)
   }
 
-  /** The next request; undefined if every key in use has a request in flight. */
+  /** Returns the next request, or undefined if no idle key was found. */
   next(nowMs: number): Request | undefined {
     const retired = this.#retired.pop()
     if (retired !== undefined) {
@@ -112,7 +112,7 @@ export class Ledger {
     return undefined
   }
 
-  /** Reads of all keys, whatever their state; for the end, when no request is in flight. */
+  /** Yields a read for every key, whatever its state. Use at the end of the run, with no request in flight. */
   *readsOfAll(nowMs: () => number): Generator<Request> {
     for (const key of [...this.#keys, ...this.#unconfirmed.map((doubt) => doubt.key)]) {
       yield this.#request(key, readOf(key.name), nowMs())
@@ -138,7 +138,7 @@ export class Ledger {
     else if (operation.outcome === 'done') this.#judge(key, operation, nowMs)
   }
 
-  /** The connection is gone: the outcome stays unknown. */
+  /** Records an unknown outcome after the connection was lost. */
   onNoReply({ key, operation }: Request, nowMs: number): void {
     key.isBusy = false
     record(key, operation, 'no answer', nowMs)
@@ -149,7 +149,7 @@ export class Ledger {
     else this.#leftOpen(key, operation, nowMs)
   }
 
-  /** For an abandoned key: its last read, or its last value, which is written until it is confirmed. */
+  /** Handles the result of a retired key's final read or cleanup write. The write is retried until it is acknowledged. */
   #leave(key: Key, operation: Operation, nowMs: number): void {
     const isDone = operation.outcome === 'done'
     if (!operation.isWrite && isDone && !key.isOut) this.#judge(key, operation, nowMs)
@@ -195,7 +195,7 @@ export class Ledger {
     key.endsByMs = nowMs + livesMs + LATE_MS
   }
 
-  /** The key is read once more, and a new name takes its place. */
+  /** Replaces the key with a new one and queues it for a final read. */
   #doubt(key: Key, states: readonly string[], nowMs: number): void {
     key.states = states
     const { at } = key

@@ -1,8 +1,8 @@
 /*
- * Soak line: one connection of a workload: requests are pipelined, replies arrive in their order.
+ * A pipelined client connection for the soak workload.
  *
- * Whatever happens to the node, each request ends exactly once: with a reply, or without one if the connection is
- * lost or silent for too long; then it connects again.
+ * Whatever happens to the node, each request completes exactly once: with a reply, or without one if the connection is
+ * lost or times out. In that case the client reconnects.
  */
 import net from 'node:net'
 import tls from 'node:tls'
@@ -11,8 +11,8 @@ import { encodeRequest, type Reply, ReplyParser } from '../support/reply.ts'
 const DIAL_MS = 200
 const SILENT_MS = 20_000
 /**
- * After a late request no more are sent. The limit is longer than a node waits for another, so that a blocked node is
- * not given up.
+ * Stop sending once the oldest request has waited this long. It exceeds the peer request timeout, so that a node is not
+ * skipped just because it is waiting for another.
  */
 const LATE_MS = 5000
 const UNDER_WAY_MAX = 4000
@@ -40,7 +40,7 @@ export class Line {
   #isOpen = false
   #isOver = false
 
-  /** `greeting`: sent first on each connection; the reply must be OK. */
+  /** `handshake` is the first command on every connection and must succeed. */
   constructor(endpoint: Endpoint, greeting: readonly string[]) {
     this.#endpoint = endpoint
     this.#greeting = greeting

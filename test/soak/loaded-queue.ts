@@ -1,6 +1,7 @@
 /*
- * Loaded queue: one BullMQ queue with a producer and a worker at every node. Locks, stalled checks and reconnects have their
- * default settings. Of ten jobs, one is delayed, one fails in its first attempt, one has a priority, and one takes long.
+ * Generates load on a BullMQ queue, with a producer and a worker on every node. Locks, stall checks and reconnects use
+ * the default settings. In every ten jobs, one is delayed, one fails its first attempt, one has a priority and one is
+ * slow.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type * as BullMQ from 'bullmq'
@@ -82,7 +83,10 @@ export class LoadedQueue {
     return Object.values(open).every((count) => count === 0) && this.ledger.announced.size >= completed!
   }
 
-  /** Every id that was given out, has a key, or is in a state. BullMQ itself would not show a job that is in no state. */
+  /**
+   * Returns every job whose ID was allocated, has a key or is in a state. BullMQ's API would omit jobs that are in no
+   * state.
+   */
   async stored(client: Redis): Promise<StoredJob[]> {
     const prefix = `${this.#prefix}:${this.name}:`
     const statesById = new Map<string, string[]>()
@@ -127,7 +131,7 @@ export class LoadedFlows {
     }
   }
 
-  /** Confirmed flows whose parent has not run with the results of both children. */
+  /** Acknowledged flows whose parent has not run with the results of both children. */
   get unfinished(): number[] {
     return [...this.confirmed].filter((serial) => !this.#done.has(serial))
   }
@@ -138,7 +142,7 @@ export class LoadedFlows {
 
   add(): void {
     const serial = ++this.#addedCount
-    // BullMQ counts a -TIMEOUT of a completion as a failed attempt.
+    // BullMQ counts a -TIMEOUT while completing a job as a failed attempt.
     const job = (queueName: string) => ({ name: 'step', queueName, data: serial, opts: { attempts: 3 } })
     this.#producers[serial % this.#producers.length]!.add({
       ...job('orders'),

@@ -1,11 +1,11 @@
 /*
- * The figures of a phase include all of its occurrences.
+ * The stats of a phase cover all of its occurrences.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Phases } from './phases.ts'
 
-test('each phase gets the growth of the figures during that phase', () => {
+test('each phase is attributed the growth in stats during that phase', () => {
   const figures = { requests: 10, sent: 5 }
   const phases = new Phases('calm', 1000, () => figures)
   Object.assign(figures, { requests: 20, sent: 15 })

@@ -1,7 +1,7 @@
 /*
- * Soak phases: requests and their results by phase: calm, or the present fault.
+ * Breaks down the soak test's request counters by phase: fault-free, during a fault, or recovering from one.
  *
- * Figures only grow, so a phase gets their growth during that phase.
+ * The counters are monotonic, so each phase is credited with their increase while it was active.
  */
 
 export type Figures = Readonly<Record<string, number>>
@@ -25,7 +25,7 @@ export class Phases {
     this.#before = { ...figures() }
   }
 
-  /** Ends the present phase. */
+  /** Ends the current phase and starts the named one. */
   enter(name: string, nowMs: number): void {
     const figures = { ...this.#figures() }
     const { figures: soFar, seconds } = this.#phases.get(this.#name) ?? { figures: {}, seconds: 0 }
@@ -39,7 +39,7 @@ export class Phases {
     this.#before = figures
   }
 
-  /** The figures of all ended phases, in the order of their first occurrence. */
+  /** Returns the totals of all completed phases, in order of first occurrence. */
   all(): Readonly<Record<string, Phase>> {
     return Object.fromEntries(this.#phases)
   }

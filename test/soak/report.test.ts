@@ -1,5 +1,5 @@
 /*
- * The outcome of a soak: each single violation makes it fail.
+ * Tests the result of a soak run: any single violation fails it.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -20,7 +20,7 @@ const GOOD: SoakReport = {
   ...{ residentMegabytesMax: 150, limits: { hints: { now: 10, most: 100, shed: 2 } } },
 }
 
-test('a soak passes if all replies were right, the load was reached, and nothing grows', () => {
+test('a soak passes if all replies were correct, the target load was reached, and nothing grows', () => {
   assert.ok(holds(GOOD))
   assert.match(lineOf(GOOD), /^holds; 30 min, placement together.*calm 450.*hints 10 of 100, 2 turned away/)
 })
@@ -39,7 +39,7 @@ test('a soak fails for each single violation', () => {
   for (const one of bad) assert.ok(!holds({ ...GOOD, ...one }), JSON.stringify(one))
 })
 
-test('a soak too short for a slope is judged by the other criteria', () => {
+test('a soak too short to estimate memory growth is judged by the other criteria', () => {
   const short = { ...GOOD, minutes: 5, slopeMegabytesPerHour: Number.NaN, slopeError: Number.NaN }
   assert.ok(holds(short))
   assert.ok(!holds({ ...short, unread: 1 }))

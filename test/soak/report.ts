@@ -1,6 +1,6 @@
 /*
- * Soak report: the figures, whether they are good enough, and one line for readers. The report contains everything
- * that the outcome is based on.
+ * The soak test's report, its pass criteria and a one-line summary. The report contains all the data that the result is
+ * based on.
  */
 import type { Placement } from '../support/mesh-processes.ts'
 import type { Phase } from './phases.ts'
@@ -8,11 +8,14 @@ import { type Bounded, PARTS, type Part, type Slope } from './samples.ts'
 import type { Sending } from './workload.ts'
 
 const SLOPE_MEGABYTES_MAX = 2
-/** A slope with a larger error than this proves nothing. */
+/** A slope with a larger standard error is inconclusive. */
 const SLOPE_ERROR_MEGABYTES_MAX = 2
-/** A shorter soak is only warm-up, and shows nothing about memory. */
+/** A shorter run is all warm-up and says nothing about memory growth. */
 const SLOPE_MINUTES_MIN = 15
-/** During a fault some requests cannot be sent; if more than this share is missing, the load was not reached. */
+/**
+ * Faults keep some requests from being sent. Below this fraction of the planned requests, the target load was not
+ * reached.
+ */
 const SENT_SHARE_MIN = 0.8
 
 export interface SoakReport {
@@ -20,41 +23,41 @@ export interface SoakReport {
   readonly placement: Placement
   readonly seed: number
   readonly faults: Readonly<Record<string, number>>
-  /** The planned requests; those that were sent, and the reasons for the others. */
+  /** Number of planned requests. `sending` breaks it down into sent and unsent. */
   readonly wanted: number
   readonly sending: Sending
-  /** The results of the sent requests. */
+  /** Sent requests by result: completed, refused, or unknown outcome (`open`). */
   readonly done: number
   readonly refused: number
   readonly open: number
   readonly wantedPerSecond: number
   readonly donePerSecond: number
-  /** The share that was refused or had an unknown outcome. */
+  /** Fraction of requests that were refused or had an unknown outcome. */
   readonly failedShare: number
-  /** The same by phase. */
+  /** Request counts per phase. */
   readonly phases: Readonly<Record<string, Phase>>
   /** The errors that clients got, with their counts. */
   readonly failures: Readonly<Record<string, number>>
-  /** The same for the final reads of all keys, when the mesh should be calm. */
+  /** Errors during the final read of all keys, when the mesh should be healthy. */
   readonly failuresAtTheEnd: Readonly<Record<string, number>>
-  /** CPU time of the clients, as a share of one core. */
+  /** CPU time of the clients, as a fraction of one core. */
   readonly clientCpuShare: number
   readonly lost: number
   readonly resurrected: number
   readonly unread: number
   readonly slopeMegabytesPerHour: number
   readonly slopeError: number
-  /** The same for all memory, including garbage. */
+  /** RSS slope over all samples, including uncollected garbage. */
   readonly slopeOfAll: Slope
-  /** The slope of each part of the processes after garbage collections, in bytes. */
+  /** Post-GC slope of each kind of memory, in bytes per hour. */
   readonly slopes: Readonly<Record<Part, Slope>>
   readonly residentMegabytesMax: number
-  /** The memory of each process after garbage collections, minute by minute. */
+  /** Post-GC memory of each process, minute by minute. */
   readonly megabytes: Readonly<Record<Part, Readonly<Record<string, readonly number[]>>>>
-  /** The highest value of everything that has a limit. */
+  /** Peak usage of each limited resource. */
   readonly limits: Readonly<Record<string, Bounded>>
   readonly largest: Readonly<Record<string, number>>
-  /** Queues that were not back at their former length at the end: `node name before after`. */
+  /** Queues that had not drained to their initial length by the end, as `node name before after`. */
   readonly leftOver: readonly string[]
   readonly violations: readonly string[]
 }

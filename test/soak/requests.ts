@@ -1,7 +1,7 @@
 /*
- * Soak requests: requests for every type of key, some of which set an expiry or remove the key.
+ * Generates soak test writes for every key type. Some set a TTL or delete the key.
  *
- * Values are small and never exceed a few members, so that the memory of a node has no reason to grow.
+ * Values are small and collections have only a few members, so node memory has no legitimate reason to grow.
  */
 import type { Prng } from '../support/prng.ts'
 
@@ -37,7 +37,7 @@ export function writeOf(prng: Prng, key: string, state: string, value: string): 
   return WRITERS[key[0]!]!(prng, key, state, value)
 }
 
-/** The expiry that this request sets; undefined if it sets none. */
+/** Returns the TTL that the request sets, if any. */
 export function endsAfterMs(words: readonly string[]): number | undefined {
   if (words[0] === 'PEXPIRE') return Number(words[2])
   return words[3] === 'PX' ? Number(words[4]) : undefined

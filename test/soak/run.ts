@@ -1,7 +1,11 @@
 /*
- * npm run soak -- --minutes n [--rate 5000] [--seed s] [--faults kill,freeze,...] [--tls] [--disk] [--placement together|spread]:
- * prints one line for readers and one of JSON.
- * The exit code is 1 if a write was lost, a removed key came back, or memory grows.
+ * Command-line entry point of the soak test.
+ *
+ *   npm run soak -- --minutes n [--rate 5000] [--seed s] [--faults kill,freeze,...] [--tls] [--disk]
+ *                   [--placement together|spread]
+ *
+ * Prints a one-line summary and a line of JSON. Exits with 1 if a write was lost, a deleted key reappeared or memory
+ * grew.
  */
 import { parseArgs } from 'node:util'
 import { PLACEMENTS } from '../support/mesh-processes.ts'

@@ -1,5 +1,5 @@
 /*
- * The slope of memory is found despite restarts and noise, and constant memory has none.
+ * Tests that the memory growth slope is estimated despite restarts and noise, and is zero for constant memory.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -18,7 +18,7 @@ function lifeOf(life: string, fromMs: number, megabytes: (minute: number) => num
   }))
 }
 
-/** The heap is half of it. */
+/** Builds a memory sample in which the heap is half of the total. */
 function bytesOf(megabytes: number): Sample['bytes'] {
   const resident = megabytes * MEGABYTE
   return { resident, anonymous: resident, heap: resident / 2, external: 0, store: 0 }
@@ -63,7 +63,7 @@ test('garbage between collections does not count as growth, a rising minimum doe
   }
 })
 
-test('each part of a process has its own slope', () => {
+test('each memory category of a process has its own slope', () => {
   const life = lifeOf('first', 0, (minute) => 100 + minute)
   assert.ok(Math.abs(slopeOf(life, 0, 'heap').perHour / MEGABYTE - 30) < 1e-6)
   assert.equal(slopeOf(life, 0, 'store').perHour, 0)

@@ -1,17 +1,17 @@
 /*
- * Soak samples: measurements of the nodes every few seconds, and the conclusions: does memory or a queue grow?
+ * Analyzes periodic node samples to decide whether memory or a queue is growing.
  *
- * A restarted process starts again, so each process is compared only with itself, without its warm-up. Garbage and
- * the young generation vary by tens of megabytes: so the lowest sample of each minute is used, and the median of the
- * slopes between any two. Samples right after a garbage collection contain no garbage, so fewer are needed. Parts of
- * a process - the heap, buffers, the store - show where the growth comes from.
+ * A restart resets memory, so each process is compared only with itself, excluding its warm-up. Garbage and the young
+ * generation fluctuate by tens of megabytes, so the analysis takes the lowest sample of each minute and then the median
+ * of all pairwise slopes. Samples taken right after a GC contain no garbage, so fewer are needed. The breakdown into
+ * heap, buffers and store shows where growth comes from.
  */
 
-/** Memory of a process in bytes: as the system reports it, and as the process reports it. */
+/** The first two are reported by the OS, the others by the process itself. All are in bytes. */
 export const PARTS = ['resident', 'anonymous', 'heap', 'external', 'store'] as const
 export type Part = (typeof PARTS)[number]
 
-/** A value that has a limit. */
+/** A limited resource: its current usage, its limit and the number of rejections. */
 export interface Bounded {
   readonly now: number
   readonly most: number
@@ -19,7 +19,7 @@ export interface Bounded {
 }
 
 export interface Sample {
-  /** The process: a restarted node has a new one. */
+  /** Identifies the process. Changes when the node restarts. */
   readonly life: string
   readonly atMs: number
   /** The sample was taken right after a garbage collection. */
@@ -32,7 +32,7 @@ export interface Sample {
 
 export interface Slope {
   readonly perHour: number
-  /** The standard error: two of three true slopes are within it. */
+  /** Standard error: the true slope is within this distance about two times in three. */
   readonly error: number
   /** The number of minutes it is based on. */
   readonly minutes: number
@@ -41,7 +41,7 @@ export interface Slope {
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
 
-/** The slope over all processes (Theil, Sen and Kendall); NaN with too little data. */
+/** Theil-Sen slope estimate over all processes, with the error from Kendall's variance. NaN if there is too little data. */
 export function slopeOf(samples: readonly Sample[], warmUpMs: number, part: Part = 'resident'): Slope {
   const slopes: number[] = []
   let [minutes, variance] = [0, 0]
@@ -62,7 +62,7 @@ export function slopeOf(samples: readonly Sample[], warmUpMs: number, part: Part
   return { perHour, error: (at(middle + spread) - at(middle - spread)) / 2, minutes }
 }
 
-/** The highest value of each gauge, and the last one of each process that is still running. */
+/** Returns the peak of each gauge and of the open handle count. */
 export function largestOf(samples: readonly Sample[]): Map<string, number> {
   const largest = new Map<string, number>()
   for (const { gauges, handles } of samples) {
@@ -73,7 +73,7 @@ export function largestOf(samples: readonly Sample[]): Map<string, number> {
   return largest
 }
 
-/** The highest value of everything with a limit, at any node, and the number of refusals by all processes. */
+/** Returns the peak usage of each limited resource on any node, and its rejections summed over all processes. */
 export function peaksOf(samples: readonly Sample[]): Map<string, Bounded> {
   const peaks = new Map<string, Bounded>()
   for (const { limits } of samples) {
@@ -90,7 +90,7 @@ export function peaksOf(samples: readonly Sample[]): Map<string, Bounded> {
   return peaks
 }
 
-/** The lowest memory of each minute of each process in megabytes, for readers who look for the growth. */
+/** Returns each process's per-minute memory minimum in megabytes, to help locate growth. */
 export function curvesOf(samples: readonly Sample[], part: Part = 'resident'): Record<string, number[]> {
   const curves: Record<string, number[]> = {}
   for (const [name, life] of livesOf(samples)) {
@@ -113,7 +113,7 @@ function minuteOf({ atMs }: Sample, life: readonly Sample[]): number {
   return Math.floor((atMs - life[0]!.atMs) / MINUTE_MS)
 }
 
-/** The lowest value of each minute of a process. An incomplete minute is left out. */
+/** Returns the lowest sample of each complete minute of a process. */
 function floorsOf(life: readonly Sample[], part: Part): Sample[] {
   const lowest = new Map<number, Sample>()
   for (const sample of life) {

@@ -1,7 +1,6 @@
 /*
- * Soak: three nodes, a workload at a constant rate over every type of key, and faults one after the other, for the
- * requested time. Then the report shows whether a write was lost, a removed key came back, or memory or a queue
- * grows.
+ * The soak test: runs a constant-rate workload over all key types against three nodes while injecting one fault at a
+ * time. The report shows whether a write was lost, a deleted key reappeared, or memory or a queue grew.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -34,15 +33,16 @@ export interface SoakOptions {
 }
 
 const NODES = 3
-/** More requests than can be in flight at once while a node is gone for some seconds. */
+/** Exceeds the number of requests that can be in flight while a node is down for several seconds. */
 const KEYS = 40_000
 /**
- * Two of the three nodes run from start to end: a process that was just restarted shows no slope. In a mesh that is together one
- * of them is the primary, so that its memory is measured. All other faults hit it too, and the KPI `kills` kills primaries.
+ * Two of the three nodes are never killed, because a recently restarted process shows no memory trend. In
+ * single-primary mode one of them is the primary, so that its memory is measured. It is still subject to all other
+ * faults, and the `kills` KPI covers killed primaries.
  */
 const FIRST_MORTAL = 2
 const SAMPLE_MS = 2000
-/** How many garbage collections run before a sample: the remaining memory shows any growth. */
+/** How often to force a GC before sampling, so that the sample shows only retained memory. */
 const KEPT_MS = 60_000
 const CALM_MS = 60_000
 /**
@@ -52,11 +52,14 @@ const CALM_MS = 60_000
 const SMALL_PAGES = {
   GLIBC_TUNABLES: GLIBC_TUNABLES.replace('hugetlb=1', 'hugetlb=0'),
 }
-/** A shorter run shows nothing about memory: it has no preparation, and only a share of it is warm-up. */
+/**
+ * Shorter runs say nothing about memory growth. They skip the fault warm-up and discard only a fraction of their
+ * samples.
+ */
 const LONG_MINUTES_MIN = 15
 /**
- * The warm-up before memory is measured: V8 compiles rarely used code for ten minutes, and by then every type of
- * fault has occurred with its longest duration, so that no more buffers are needed.
+ * Warm-up before memory is measured. V8 keeps compiling rarely used code for ten minutes, and by then every fault type
+ * has run at its maximum duration, so buffers have reached their peak size.
  */
 const WARM_UP_MS = 600_000
 const WARM_UP_SHARE = 1 / 3
@@ -135,7 +138,7 @@ function figuresOf({ ledger, sending }: Workload): Progress {
   return { wanted: wantedOf(sending), ...sending, done, refused, open }
 }
 
-/** Takes samples of all nodes repeatedly. */
+/** Samples all nodes periodically. */
 class Watch {
   readonly samples: Sample[] = []
   readonly #mesh: MeshProcesses
@@ -163,7 +166,7 @@ class Watch {
     await this.#loop
   }
 
-  /** Waits until all queues are as before; returns those that are not. */
+  /** Waits for all queues to drain to their initial length. Returns those that did not. */
   async calm(first: readonly Sample[]): Promise<string[]> {
     const deadlineMs = performance.now() + CALM_MS
     for (;;) {
@@ -206,7 +209,7 @@ function leftOver(first: readonly Sample[], last: readonly Sample[]): string[] {
   return left
 }
 
-/** Values that grow while clients send requests. */
+/** The workload's monotonic request counters. */
 interface Progress extends Record<string, number>, Sending {
   readonly wanted: number
   readonly done: number

@@ -1,8 +1,8 @@
 /*
- * Soak watch: reads the memory, handles and queue lengths of each node every few seconds.
+ * Samples a node's memory, open handles and queue lengths for the soak test.
  *
- * It uses what an operator has (INFO, CLUSTER LINKS, the process table), with a deadline, because a node may be
- * frozen or gone: then there is no sample.
+ * It uses only what an operator could (INFO, CLUSTER LINKS, /proc). Requests have a timeout, because the node may be
+ * frozen or down; in that case there is no sample.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import type { MeshMember } from '../support/mesh-processes.ts'
@@ -12,21 +12,21 @@ import type { Sample } from './samples.ts'
 import { pause } from './workload.ts'
 
 const ANSWER_MS = 1000
-/** Threads of V8 return pages to the system after the collection. */
+/** Time for V8's background threads to return pages to the OS after a GC. */
 const GIVING_BACK_MS = 300
-/** Queues, by their names in INFO, if a node has them. */
+/** Patterns for the INFO fields that report queue lengths. */
 const PILES = [
-  // mesh_hints_queued is a total that never falls. The queue of hints is hinted_keys.
+  // mesh_hints_queued is a cumulative counter. The length of the hint queue is hinted_keys.
   'mesh_(?!hints_)\\w*_(?:parked|queued|pending|in_flight|held)',
   'mesh_waits_\\w+',
   'blocked_clients',
   'connected_clients',
 ]
 const GAUGE = new RegExp(`^(${PILES.join('|')}):(\\d+)\\r?$`, 'gm')
-/** Everything in a mesh node that has a limit. */
+/** Matches the INFO lines that report resource limits. */
 const LIMITED = /^mesh_limit_(\w+):now=(\d+),most=(\d+),shed=(\d+)\r?$/gm
 
-/** Undefined if the node does not reply now. `isKept`: collects its garbage first. */
+/** Returns undefined if the node does not reply in time. With `isAfterGc`, forces a GC first. */
 export async function look(member: MeshMember, isKept = false): Promise<Sample | undefined> {
   if (!member.isRunning) return undefined
   const { server } = member
@@ -62,8 +62,8 @@ export async function look(member: MeshMember, isKept = false): Promise<Sample |
 }
 
 /**
- * Memory as the system counts it. Only the first value includes pages of files - the runtime and its code. Throws if
- * the process has just died.
+ * Memory as reported by the OS. Only `resident` includes file-backed pages, such as the runtime's code. Throws if the
+ * process has just exited.
  */
 function systemBytesOf(pid: number): Pick<Sample['bytes'], 'resident' | 'anonymous'> {
   const status = readFileSync(`/proc/${pid}/status`, 'latin1')
@@ -76,7 +76,7 @@ function ownBytesOf(info: string): Pick<Sample['bytes'], 'heap' | 'external' | '
   return { heap: figure('mem_heap_used'), external: figure('mem_external'), store: figure('used_memory') }
 }
 
-/** The sum of that field over rows of names and values. */
+/** Sums `field` over a reply whose rows are flat name/value lists. */
 function sumOf({ value: rows }: Reply, field: string): number {
   if (typeof rows === 'string') return 0
   let total = 0

@@ -1,28 +1,29 @@
 /*
- * Soak workload: clients that send requests to all nodes of a mesh at a constant rate, whatever happens to the nodes.
+ * The soak test's open-loop workload: clients send requests to all nodes at a constant rate, regardless of node
+ * failures.
  *
- * The rate depends on the clock, not on the replies: requests that could not be sent are counted by reason, and not
- * sent later. The clients read and write at QUORUM, so that their replies are exact; the ledger checks them.
+ * The clock drives the rate, not the replies. Requests that cannot be sent are counted by reason and dropped. Clients
+ * read and write at QUORUM, so the ledger can check every reply exactly.
  */
 import type { Ledger, Request } from './ledger.ts'
 import { type Endpoint, Line } from './line.ts'
 
 const LINES_EACH = 4
 const TURN_MS = 5
-/** How much a late turn sends in addition, at most. */
+/** Maximum backlog that a delayed tick catches up on. */
 const ARREARS_MS_MAX = 1000
 const GREETING = ['MESH', 'CONSISTENCY', 'READ', 'quorum']
 const FINAL_MS = 60_000
 const RETRY_MS = 100
 
-/** The planned requests are those that were sent, and those that were not, by reason. */
+/** Breaks down the planned requests into sent and unsent, by reason. */
 export interface Sending {
   sent: number
   /** No node accepted the request: all connections were down, full or blocked. */
   unsentNoLine: number
-  /** Each key in use had a request in flight. */
+  /** No key without a request in flight was found. */
   unsentNoKey: number
-  /** The clients themselves were late. */
+  /** The load generator itself fell behind. */
   unsentLate: number
 }
 

@@ -1,5 +1,5 @@
 /*
- * Long strings in separate memory: they never overlap, stay intact when they are moved, and are freed completely.
+ * Tests out-of-line values: they never overlap, stay intact when moved, and are freed completely.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -27,7 +27,7 @@ class Shelf {
     this.values.push({ handle, length, mark })
   }
 
-  /** Keeps one in `step`. */
+  /** Frees all values except every `step`-th. */
   thin(step: number): void {
     const isKept = (_: Value, i: number): boolean => i % step === 0
     for (const [i, value] of this.values.entries()) if (!isKept(value, i)) this.apart.give(value.handle)
@@ -78,7 +78,7 @@ test('a resized value keeps the bytes that fit', () => {
   }
 })
 
-test('sparsely used memory is freed, and all unused memory if it was not used between two checks', () => {
+test('sparsely used memory is freed, as is all free memory that stays idle between two checks', () => {
   const shelf = new Shelf()
   const { pages } = shelf.apart
   for (let i = 0; i < 1000; i++) shelf.add(250_000)

@@ -183,7 +183,7 @@ test('the emptiest pages are set aside, as many as fit into the free cells of th
   assert.equal(pageOf(arena.allocate(64)), pageOf(pages[1]![0]!))
 })
 
-test('a page set aside gets no new cell, names its live ones and closes with the last', () => {
+test('a page set aside gets no new cells, lists its live ones, and is released with the last of them', () => {
   const prng = new Prng(3)
   const arena = new Arena()
   const refs = Array.from({ length: 9000 }, () => arena.allocate(48))
@@ -287,7 +287,7 @@ test('sparse segments are emptied and freed, whether their pages are full, half 
   assert.deepEqual([arena.usedBytes, arena.pagesInUse], [0, 0])
 })
 
-test('a cell that is freed twice fails an assertion, at any place in the list of free cells', () => {
+test('a double free fails an assertion at any position in the free list', () => {
   const arena = new Arena()
   const [kept, ...refs] = Array.from({ length: 4 }, () => arena.allocate(48))
   for (const ref of refs) arena.free(ref)
@@ -308,7 +308,7 @@ test('a live cell may hold data that looks like a link, and a free cell must not
   assert.throws(() => arena.allocate(48), /Nothing writes to a free cell/)
 })
 
-test('impossible sizes, and runs that are freed wrongly, fail an assertion', () => {
+test('invalid sizes and invalid frees of page runs fail an assertion', () => {
   const arena = new Arena()
   for (const bytes of [0, CELL_BYTES_MAX + 1]) assert.throws(() => arena.allocate(bytes), AssertionFailure)
   assert.throws(() => arena.allocateRun(512 * PAGE_BYTES), AssertionFailure)

@@ -10,7 +10,7 @@ function keptAfter(writer: ByteWriter, length: number): Buffer {
   return writer.bytes
 }
 
-test('a writer keeps its large buffer for long messages, and gives it up after a short one', () => {
+test('a writer keeps its large buffer for long messages, and releases it after a short one', () => {
   const writer = new ByteWriter()
   const own = writer.bytes
   const large = keptAfter(writer, 200_000)

@@ -52,7 +52,7 @@ function expected(
   return base === 0 ? 'apply' : 'gap'
 }
 
-test('an effect against an entry, a tombstone or nothing has the result in the table', () => {
+test('applying an effect to an entry, a tombstone or a missing key matches the decision table', () => {
   const met = new Set<string>()
   for (const incoming of INCOMING) {
     for (const here of HERE) {

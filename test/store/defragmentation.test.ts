@@ -150,7 +150,7 @@ test('after every second key was removed half of the pages are freed, and nothin
   assert.equal(world.expiry.run(START_MS + keys.length + 1, EVER_US), Math.ceil(kept.length / 3))
 })
 
-test('memory freed by one size serves another', () => {
+test('memory freed by one size class is reused by another', () => {
   const world = new World(2)
   const short = names('short', 20_000)
   for (const key of short) world.set(key, 'v')
@@ -162,7 +162,7 @@ test('memory freed by one size serves another', () => {
   for (const key of kept) assert.equal(world.value(key), 'v')
 })
 
-test('long keys and values outside their entries stay connected to them', () => {
+test('out-of-line keys and values stay attached to their entries', () => {
   const world = new World(3)
   const keys = names('x'.repeat(9000), 1500)
   const apart = names('apart', 1500)
@@ -299,7 +299,7 @@ test('a run takes a share of the time since the last one, and the share grows wi
   for (const key of kept) assert.equal(world.value(key), 'value')
 })
 
-test('defragmentation stops at once when it is turned off, and cells are allocated as before', () => {
+test('defragmentation stops immediately when disabled, and cells are allocated as before', () => {
   const world = new World(9)
   const { defragmentation, space } = world
   world.usPerReading = 10

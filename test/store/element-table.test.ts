@@ -58,7 +58,7 @@ class World {
   }
 }
 
-test('random changes agree with a Map, also for binary names and long elements, and all memory is freed', () => {
+test('random changes match a Map, including binary names and large elements, and all memory is freed', () => {
   const world = new World(1)
   const { prng, table } = world
   const model = new Map<string, Element>()
@@ -126,7 +126,7 @@ test('a value that becomes much shorter frees memory', () => {
   assert.equal(world.find(Buffer.from('field')), small)
 })
 
-test('releasing a table frees its elements, inline and separate ones, and its index', () => {
+test('releasing a table frees its index and its inline and out-of-line elements', () => {
   const world = new World(4)
   for (let i = 0; i < 5000; i++)
     world.insert(Buffer.from(`m${i}`), Buffer.alloc(i % 500 === 0 ? 50_000 : 9), 0)

@@ -163,7 +163,7 @@ for (const policy of ['allkeys-lfu', 'volatile-lfu']) {
   })
 }
 
-test('allkeys-lfu ignores accesses of long ago', () => {
+test('allkeys-lfu ignores old accesses', () => {
   const world = new World('allkeys-lfu', 7)
   const once = names('once', 500)
   const now = names('now', 500)

@@ -48,7 +48,7 @@ test('a cycle with enough time removes all expired keys, and no others', () => {
   assert.equal(world.cycle.timeLimitReached, 0)
 })
 
-test('a cycle stops when its time is over, and later cycles finish the work', () => {
+test('a cycle stops when its time budget runs out, and later cycles finish the work', () => {
   const world = new World(2)
   for (let i = 0; i < 5000; i++) world.set(`key:${i}`, START_MS + 10)
   world.usPerReading = 100

@@ -142,7 +142,7 @@ test('locating a missing pair throws', () => {
   assert.throws(() => pair.index.locate(pair.table, 77, 2), /not in its table/)
 })
 
-test('a scan visits every pair once in ascending order of hash, whatever the size of a portion', () => {
+test('a scan visits every pair once in ascending hash order, for any batch size', () => {
   const prng = new Prng(4)
   for (const count of [0, 1, 7, 300, 3072, 3073, 15_000]) {
     const pair = new Pair()
@@ -158,7 +158,7 @@ test('a scan visits every pair once in ascending order of hash, whatever the siz
   }
 })
 
-test('a portion has the requested size, plus pairs that share the last hash', () => {
+test('a batch has the requested size, plus pairs that share the last hash', () => {
   const prng = new Prng(5)
   const pair = new Pair()
   for (let ref = 1; ref <= 9000; ref++) pair.insert(anyHash(prng), ref)
@@ -214,7 +214,10 @@ test('a table that was large takes no more memory than a small one once it is sm
   assert.ok(grown.index.arena.usedBytes <= small.index.arena.usedBytes * 4)
 })
 
-/** Draws many times; answers Pearson's statistic divided by its expectation (about 1 when draws are fair). */
+/**
+ * Samples many times and returns Pearson's chi-squared statistic divided by its expectation (about 1 if sampling is
+ * uniform).
+ */
 function unfairness(pair: Pair, prng: Prng, drawsPerPair: number): number {
   const times = new Map<number, number>()
   for (let i = 0; i < pair.model.size * drawsPerPair; i++) {
@@ -283,7 +286,7 @@ test('reset drops all tables, which can then be filled again', () => {
   }
 })
 
-test('a table that is drained in steps gives each ref once, also if its regions move meanwhile', () => {
+test('incrementally draining a table yields each ref once, even if its regions move meanwhile', () => {
   const pair = new Pair()
   const { index, table } = pair
   const prng = new Prng(5)

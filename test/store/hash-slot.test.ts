@@ -93,7 +93,7 @@ for (const [name, keyOf] of Object.entries(SHAPES)) {
   })
 }
 
-test('the same keys have other hashes with another secret', () => {
+test('the same keys hash differently with a different secret', () => {
   const prng = new Prng(7)
   const [one, other] = [hashSecret(() => prng.bits()), hashSecret(() => prng.bits())]
   let same = 0

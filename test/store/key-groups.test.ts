@@ -11,7 +11,7 @@ function plainSlot(key: string): number {
   return slotOf(Buffer.from(key), 0, Buffer.byteLength(key))
 }
 
-/** The key lies between other bytes, as in a request. */
+/** Embeds the key between other bytes, as in a request. */
 function slotUnder(patterns: readonly string[], key: string): number {
   const groups = new KeyGroups()
   groups.use(patterns)
@@ -46,7 +46,7 @@ const NAMES = [
   '\0',
 ]
 
-test('the presets keep the keys of one queue or limiter in one slot, whatever its name, and two of them apart', () => {
+test('the presets keep the keys of any one queue or limiter in one slot, and separate different ones', () => {
   for (const [prefix, suffixes] of LIBRARIES) {
     const slotsOf = (name: string) =>
       new Set(suffixes.map((suffix) => slotUnder(PRESETS, prefix + name + suffix)))
@@ -83,7 +83,7 @@ test('generated patterns match as regular expressions do, and the first match co
   assert.ok(matches > 1000)
 })
 
-test('a prefix has a slot only if every key that begins with it lies there', () => {
+test('a prefix has a slot only if every key with that prefix maps to it', () => {
   const random = new Prng(2)
   const word = (letters: string, lengths: number[]): string =>
     Array.from({ length: random.pick(lengths) }, () => random.pick([...letters])).join('')

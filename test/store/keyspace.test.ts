@@ -89,7 +89,7 @@ test('a slot can have very many keys, and a scan by hash visits each exactly onc
   assert.equal(space.arena.usedBytes + space.index.arena.usedBytes + space.entries.outsideBytes, 0)
 })
 
-test('keys and values that do not fit into a cell are stored separately, with any bytes and any length', () => {
+test('keys and values too large for a cell are stored out of line, with any bytes and any length', () => {
   const space = makeSpace()
   const allBytes = String.fromCharCode(...Array.from({ length: 256 }, (_, byte) => byte))
   const longKey = allBytes.repeat(64)

@@ -1,4 +1,4 @@
-// The memory of a removed collection is freed in steps, for every type: all of it, and nothing twice.
+// Tests that a removed collection of any type is freed incrementally, without leaks or double frees.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -37,7 +37,7 @@ function add(space: Keyspace, name: string, isSorted: boolean, count = COUNT): n
 
 for (const isSorted of [false, true]) {
   const kind = isSorted ? 'sorted set' : 'set'
-  test(`a large ${kind} is removed at once, and its memory is freed in steps`, () => {
+  test(`a large ${kind} is removed immediately, and its memory is freed incrementally`, () => {
     const space = makeSpace()
     const emptyBytes = space.usedBytes()
     add(space, 'a', isSorted)

@@ -1,5 +1,4 @@
-// Keys that were looked up in advance are only a hint: results are the same with and without it, and after entries
-// were moved.
+// Key prefetching is only an optimization: results are the same with and without it, even after entries have moved.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -45,7 +44,7 @@ function filled(count: number): Keyspace {
   return space
 }
 
-test('slot and hash are right, whether the key was expected or not', () => {
+test('slot and hash are correct whether or not the key was prefetched', () => {
   const space = filled(10_000)
   const keys = Array.from({ length: 40 }, (_, i) => (i % 3 === 0 ? `{tag${i}}x` : `key:${i * 131}`))
   const requests = laidOut(keys)
@@ -65,7 +64,7 @@ test('slot and hash are right, whether the key was expected or not', () => {
   for (let i = 0; i < keys.length; i++) check(starts[i]!, ends[i]!)
 })
 
-test('the keys of one request are looked up in advance, as many as there is room for', () => {
+test('the keys of one request are prefetched up to the capacity limit', () => {
   const space = filled(10_000)
   const words = Args.from('MSET', ...Array.from({ length: 400 }, (_, i) => `key:${i * 7}`))
   const { bytes, ends, starts } = words
@@ -80,7 +79,7 @@ test('the keys of one request are looked up in advance, as many as there is room
   }
 })
 
-test('an expected key that was removed, created or moved meanwhile is found in its present state', () => {
+test('a prefetched key that has since been removed, created or moved is found in its current state', () => {
   const space = filled(10_000)
   const requests = laidOut(['key:1', 'key:2', 'new', 'key:3'])
   const { bytes, starts, ends } = requests
@@ -98,7 +97,7 @@ test('an expected key that was removed, created or moved meanwhile is found in i
   assert.equal(find(3), 0)
 })
 
-test('an expected key of a slot with a directory of tables is found', () => {
+test('a prefetched key is found in a slot with a directory of tables', () => {
   const space = new Keyspace(SECRET)
   const value = Buffer.from('v')
   for (let i = 0; i < 20_000; i++) {
@@ -124,7 +123,7 @@ function addSet(space: Keyspace, name: string, count: number): number {
   return ref
 }
 
-test('expected members of a large set are found in their present state, also if they were added or removed meanwhile', () => {
+test('prefetched members of a large set are found in their current state, even if added or removed since', () => {
   const space = filled(10_000)
   const ref = addSet(space, 'set', 20_000)
   const names = ['member:1', 'member:19999', 'none', 'member:7', 'new']
@@ -142,7 +141,7 @@ test('expected members of a large set are found in their present state, also if 
   assert.equal(tableOf(space, ref).count, 20_000)
 })
 
-test('most turns on one or two hot keys have no scan, and all other turns have one', () => {
+test('most request batches on one or two hot keys skip the scan, and all other batches are scanned', () => {
   const space = filled(10_000)
   addSet(space, 'set', 1000)
   const turns = 10 * (1 + TURNS_WITHOUT_SCAN)
@@ -165,7 +164,7 @@ test('most turns on one or two hot keys have no scan, and all other turns have o
   assert.ok(scansOf(many) >= turns - TURNS_WITHOUT_SCAN)
 })
 
-test('the hash of a member is right, also if it is read in another order or its bytes have changed', () => {
+test("a member's hash is correct even if it is read out of order or its bytes have changed", () => {
   const space = filled(10_000)
   addSet(space, 'set', 1000)
   const requests = laidOut(['set member:1', 'set member:2', 'set', 'set member:3', 'other member:4'])
@@ -180,7 +179,7 @@ test('the hash of a member is right, also if it is read in another order or its 
   for (const i of [0, 1, 3]) check(nextStarts[i]!, nextEnds[i]!)
 })
 
-test('each byte of a key is compared with its cell, whether the key was expected or not', () => {
+test('every byte of a key is compared with its cell, whether or not the key was prefetched', () => {
   const space = filled(10_000)
   for (let length = 1; length <= 13; length++) {
     const key = Buffer.alloc(length, 0xfe)

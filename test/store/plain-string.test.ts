@@ -1,4 +1,5 @@
-// The fast path for plain strings of other nodes whose keys are new here, and the cases that need the normal path.
+// Tests the fast path for replicated plain strings whose keys do not exist locally, and the cases that need the normal
+// path.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -58,7 +59,7 @@ test('the fast path for SET creates the same entry as the normal path, byte for 
   }
 })
 
-test('the fast path keeps the expiry of a key, and its slot knows of it', () => {
+test("the fast path keeps a key's expiry and registers it with the slot", () => {
   const space = freshSpace()
   assert.equal(bear(space, 'name', Buffer.from('v'), NOW_MS + 50), true)
   assert.equal(space.entries.expiryOf(peek(space, 'name')), NOW_MS + 50)

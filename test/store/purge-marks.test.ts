@@ -1,4 +1,4 @@
-// Purge marks: how far a slot may call an unknown key removed.
+// Tests purge marks: the term and version up to which a slot may treat an unknown key as deleted.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -9,7 +9,7 @@ const SLOT = 7
 const NOW_MS = 1_800_000_000_000
 const at = (seconds: number): number => new Hlc().next(NOW_MS + seconds * 1000, 0)
 
-/** Has purged a tombstone of term 3 from second 10. */
+/** Returns the marks after purging a tombstone written in term 3 at second 10. */
 function purged(caughtUpMs = NOW_MS + 10_000): PurgeMarks {
   const marks = new PurgeMarks()
   marks.onTombstone(SLOT, at(10), 3)
@@ -17,7 +17,7 @@ function purged(caughtUpMs = NOW_MS + 10_000): PurgeMarks {
   return marks
 }
 
-test('a mark covers earlier writes of its slot, and those of a deposed primary, but not terms that began anew', () => {
+test('a mark covers earlier writes in its slot and those of a deposed primary, but not terms that have restarted', () => {
   const marks = purged()
   const covers = (seconds: number, term: number): boolean => marks.covers(SLOT, at(seconds), term)
   assert.deepEqual([covers(10, 3), covers(11, 3), covers(0, 4)], [true, false, false])
@@ -36,7 +36,7 @@ test('a mark rises only as far as the copy has caught up, and no further than th
   assert.equal(marks.versions[SLOT], at(20))
 })
 
-test('when room is short, slots catch up before their tombstones are dropped', () => {
+test('when capacity is low, slots catch up before their tombstones are dropped', () => {
   const marks = new PurgeMarks()
   marks.onTombstone(SLOT, at(10), 3)
   marks.advance(false, () => assert.fail('no primary is asked while there is room'))
@@ -45,7 +45,7 @@ test('when room is short, slots catch up before their tombstones are dropped', (
   assert.equal(marks.versions[SLOT], at(10))
 })
 
-test('after a rollback a slot has no mark until it has caught up since', () => {
+test('after a rollback, a slot has no mark until it catches up again', () => {
   const marks = purged()
   marks.suspend(SLOT, NOW_MS + 50_000)
   marks.onPurged(SLOT, at(10), 3, NOW_MS + 10_000)
@@ -55,7 +55,7 @@ test('after a rollback a slot has no mark until it has caught up since', () => {
   assert.equal(marks.versions[SLOT], at(10))
 })
 
-test('a node that loses keys on purpose has no marks', () => {
+test('a node that deliberately drops keys has no marks', () => {
   const marks = purged()
   marks.switchOff()
   marks.adopt(SLOT, at(20), 3)

@@ -4,14 +4,14 @@ import { SlotDraw } from '../../src/store/eviction/eviction.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { Prng } from '../support/prng.ts'
 
-test('no slot is drawn from an empty store', () => {
+test('no slot is sampled from an empty store', () => {
   assert.equal(
     new SlotDraw(() => 0).draw(() => 1),
     -1,
   )
 })
 
-test('slots are drawn in proportion to their keys, including the first and the last', () => {
+test('slots are sampled in proportion to their key counts, including the first and last slot', () => {
   const prng = new Prng(1)
   const counts = new Map([
     [0, 1],

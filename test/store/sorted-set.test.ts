@@ -134,7 +134,7 @@ test('a set becomes large beyond the limits of entries or member length, and sta
   assert.equal(encodingOf(first), 'skiplist')
 })
 
-test('members longer than a cell are stored separately and freed', () => {
+test('members larger than a cell are stored out of line and freed', () => {
   const harness = new Harness()
   for (let i = 0; i < 5; i++) harness.put(`${i}${'long'.repeat(20_000)}`, 5 - i)
   harness.put('short', 3)

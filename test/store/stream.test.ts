@@ -27,7 +27,7 @@ function idOf(number: bigint): StreamId {
 }
 const textOf = (number: bigint): string => `${number / WORD}-${number % WORD}`
 
-test('ids count up and down across every edge', () => {
+test('IDs increment and decrement across every carry boundary', () => {
   const edges = [0n, 9n, 9999n, LOW - 1n, LOW, 2n ** 53n, WORD - 2n, WORD - 1n]
   for (const number of edges.flatMap((ms) => edges.map((sequence) => ms * WORD + sequence))) {
     const [up, down] = [idOf(number), idOf(number)]

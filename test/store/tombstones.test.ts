@@ -41,7 +41,7 @@ class Store {
     this.tombstones.addTombstone(database, bytes, 0, bytes.length, version, term, wallMsOf(version))
   }
 
-  /** "version term", or an empty text. */
+  /** Returns "version term", or an empty string. */
   find(key: string, database = 0): string {
     const bytes = Buffer.from(key, 'latin1')
     const ref = this.tombstones.find(database, bytes, 0, bytes.length)
@@ -205,7 +205,7 @@ test('a tombstone is purged only when it is old enough and every owner of its sl
   assert.equal(space.index.countOf(slot), 0)
 })
 
-test('purging stops when its time is over and continues there later, whatever changes meanwhile', () => {
+test('purging stops when its time budget runs out and resumes later, despite changes in between', () => {
   const store = new Store(3)
   const { tombstones } = store
   const random = new Prng(4)
@@ -277,7 +277,7 @@ test('a flush of one database keeps the tombstones of the others', () => {
   assert.equal(tombstones.flushVersion[3], 0)
   assert.ok(tombstones.flushVersion[2]! > 0)
   assert.equal(store.find('k', 3), kept)
-  // Tombstones covered by the flush are removed at once, however new they are and whichever owners know them.
+  // Tombstones covered by the flush are removed immediately, regardless of their age and of which owners have them.
   assert.equal(
     tombstones.collect(NOW, TTL_MS, 1e9, () => false),
     1,

@@ -1,4 +1,5 @@
-// Loaded into a node by --require. At SIGUSR2 it prints how many bytes of the V8 heap were allocated since the signal before.
+// Preloaded into a node with --require. On SIGUSR2, prints the bytes allocated on the V8 heap since the previous
+// signal.
 const { GCProfiler, getHeapStatistics } = require('node:v8')
 
 let profiler

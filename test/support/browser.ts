@@ -1,6 +1,6 @@
 /*
- * Browser: a real Chromium for tests, and the steps of a person on the web page of a node. The executable comes from PATH;
- * nothing is downloaded.
+ * Launches a real Chromium for tests, and provides user actions for a node's web UI. The executable is looked up in
+ * PATH; nothing is downloaded.
  */
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,7 +12,10 @@ import type { Place } from './mesh-processes.ts'
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
 const DEADLINE_MS = 60_000
 
-/** Undefined without Chromium: then the test is skipped. The browser ends with the test. Names in `.test` lead to this machine. */
+/**
+ * Launches a browser that closes with the test and resolves `*.test` to localhost. If Chromium is not installed, skips
+ * the test and returns undefined.
+ */
 export async function browserFor(context: TestContext, place?: Place): Promise<Browser | undefined> {
   const folders = (process.env.PATH ?? '').split(delimiter)
   const executablePath = NAMES.flatMap((name) => folders.map((folder) => join(folder, name))).find(existsSync)
@@ -42,7 +45,7 @@ function launcherIn(place: Place, executable: string, context: TestContext): str
   return script
 }
 
-/** A tab with storage of its own. */
+/** Opens a tab with isolated storage. */
 export async function openPage(
   browser: Browser,
   url: string,
@@ -63,7 +66,7 @@ export async function openView(page: Page, name: string): Promise<void> {
   await page.getByRole('link', { name, exact: true }).click()
 }
 
-/** Returns all that the page says about the key, and its value. A table has one line for each row, with ` | ` between the cells. */
+/** Returns the page's text about the key, and its value. Tables come back as one line per row, with ` | ` between cells. */
 export async function lookUp(page: Page, key: string): Promise<{ text: string; value: string | undefined }> {
   await openView(page, 'Keys')
   await page.evaluate(`document.getElementById('found').replaceChildren()`)

@@ -1,6 +1,6 @@
 /*
- * Bus relay: the network between real nodes, in the hands of an attacker. Each node announces the port of its relay, so all TCP
- * and UDP between the nodes passes here, where it can be recorded and changed.
+ * A man-in-the-middle proxy between real nodes. Each node advertises its relay's port, so all TCP and UDP traffic
+ * between nodes passes through here and can be recorded or modified.
  */
 import dgram from 'node:dgram'
 import net from 'node:net'
@@ -9,13 +9,13 @@ import type { Place } from './mesh-processes.ts'
 
 const HOST = '127.0.0.1'
 
-/** Gets a chunk of TCP or a datagram, and returns what is passed on in its place. One is made for each direction of a path. */
+/** Takes a TCP chunk or a datagram and returns what to forward instead. Each direction of a path gets its own instance. */
 export type Meddler = (bytes: Buffer, kind: 'tcp' | 'udp') => readonly Buffer[]
 
 export class BusRelay {
   readonly #realPorts: readonly number[]
   readonly #newMeddler: () => Meddler
-  /** By the real port of their node. */
+  /** Keyed by the node's real port. */
   readonly #udp = new Map<number, dgram.Socket>()
   readonly #servers: net.Server[] = []
   readonly #sockets = new Set<net.Socket>()

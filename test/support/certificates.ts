@@ -1,5 +1,5 @@
 /*
- * Certificate authorities and certificates for tests, made with Node.js alone: X.509 (RFC 5280) in DER, with keys on P-256.
+ * Generates test CAs and certificates using only Node.js: DER-encoded X.509 (RFC 5280) with P-256 keys.
  */
 import { generateKeyPairSync, type KeyObject, randomBytes, sign } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -9,7 +9,7 @@ import { join } from 'node:path'
 
 const DAY_MS = 86_400_000
 
-/** In PEM format, with the names of the options of node:tls. */
+/** A PEM certificate and key. The field names match the node:tls options. */
 export interface Identity {
   readonly cert: string
   readonly key: string
@@ -20,13 +20,13 @@ export interface Wanted {
   readonly name?: string
   /** Host names and IPv4 addresses. Default: localhost and 127.0.0.1. */
   readonly hosts?: readonly string[]
-  /** Days from now until it expires; below 0 it has expired. Default: 365. */
+  /** Days until expiry; negative for an expired certificate. Default: 365. */
   readonly days?: number
   /** Days from now until it becomes valid. Default: -400. */
   readonly fromDays?: number
 }
 
-/** A foreign certificate is one of another `Authority`. */
+/** A certificate authority. To get an untrusted certificate, issue it from a second one. */
 export class Authority {
   readonly cert: string
   readonly #signer: Signer
@@ -39,7 +39,7 @@ export class Authority {
     this.cert = certificate({ name, days }, publicKey, this.#signer, [isAuthority, signsCertificates])
   }
 
-  /** For a server or a client. */
+  /** Issues a certificate that a server or a client can use. */
   issue(wanted: Wanted = {}): Identity {
     return identity(wanted, this.#signer)
   }
@@ -49,7 +49,7 @@ export function selfSigned(wanted: Wanted = {}): Identity {
   return identity(wanted, undefined)
 }
 
-/** The three files of a node or a client, in a new folder that is removed when the process ends. */
+/** Certificate, key and CA files for a node or client, in a temporary directory that is removed on exit. */
 export class CertificateFiles {
   readonly folder = mkdtempSync(join(rootFolder(), 'tls-'))
   readonly cert = join(this.folder, 'tls.crt')

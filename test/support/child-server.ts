@@ -1,8 +1,7 @@
 /*
- * Child server: a server that speaks the Redis protocol, as a child process: start, wait for PONG, stop, kill.
+ * Runs a RESP server as a child process: start, wait for PONG, stop and kill.
  *
- * Redis and this server are started, watched and stopped by the same code, so that a test cannot treat them
- * differently.
+ * Redis and HyperCache are managed by the same code, so that a test cannot treat them differently.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -20,7 +19,7 @@ process.on('exit', () => {
 })
 
 export class ChildServer {
-  /** During a start. Each try costs processor time, so only a measurement of `startMs` lowers it. */
+  /** PING interval during startup. Each attempt costs CPU time, so lower it only when measuring `startMs`. */
   static pingEveryMs = 25
   readonly name: string
   readonly host: string
@@ -28,7 +27,7 @@ export class ChildServer {
   readonly pid: number
   /** The time from the start of the process to its first PONG. */
   startMs = 0
-  /** The output of the process to stderr and stdout, the last 256 KiB of it. */
+  /** The last 256 KiB of the process's combined stdout and stderr. */
   output = ''
   private readonly child: ChildProcess
   private readonly exited: Promise<number | null>
@@ -137,7 +136,7 @@ async function answersPing(host: string, port: number): Promise<boolean> {
   return reply.value === 'PONG' || (reply.type === 'error' && /^(?:NOAUTH|LOADING)/.test(String(reply.value)))
 }
 
-/** The first of `count` adjacent ports, each free as `freePort` requires. */
+/** Returns the first of `count` consecutive ports that all meet the conditions of `freePort`. */
 export async function freePorts(count: number): Promise<number> {
   const first = await (ownPorts ??= claimPorts())
   for (let tries = 0; tries < PORTS_EACH; tries++) {
@@ -151,25 +150,24 @@ export async function freePorts(count: number): Promise<number> {
 }
 
 /**
- * A free port, where the ports 10000 (cluster bus) and 2000 (HTTP) above it are free too. All are below the range for
- * outgoing connections of the kernel (from 32768), so that none is taken between this check and the server's own
- * bind.
+ * Returns a free port for which port + 10000 (cluster bus) and port + 2000 (HTTP) are also free. All are below the
+ * kernel's ephemeral range (32768 and up), so no outgoing connection can take one before the server binds it.
  */
 export function freePort(): Promise<number> {
   return freePorts(1)
 }
 
 /**
- * Reserved for this process while it lives: tests run in parallel, and another one may check the same port before the
- * bind.
+ * First port of the block reserved for this process. Tests run in parallel, so without a reservation two of them could
+ * pick the same port before either binds it.
  */
 let ownPorts: Promise<number> | undefined
 let takenCount = 0
 const PORTS_EACH = 100
-/** The number of port blocks from each of these on: neither they nor those 2000 and 10000 above them overlap. */
+/** Number of blocks starting at each of FIRST_PORTS, chosen so that none overlap, even at offsets 2000 and 10000. */
 const BLOCKS_EACH = 20
 const FIRST_PORTS = [12_000, 16_000]
-/** The process that listens here has reserved the block with that number. */
+/** A process reserves block N by listening on this port + N. */
 const CLAIMS_FROM = 11_000
 
 async function claimPorts(): Promise<number> {

@@ -1,6 +1,6 @@
 /*
- * Tests of the comparison itself: replies that differ are detected, and differences that Redis leaves open are not
- * reported.
+ * Tests the reply comparison itself: it detects replies that differ, but ignores differences that Redis leaves
+ * unspecified.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

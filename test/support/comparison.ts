@@ -1,8 +1,8 @@
 /*
- * Comparison: decides whether two replies are equal, for the conformance scripts and the fuzzer.
+ * Compares two replies, for the conformance scripts and the fuzzer.
  *
- * The comparison is exact unless a command says otherwise, and a command may only do so for results that Redis itself
- * leaves open (the order of a set, a clock, a random choice). Errors are always compared with errors.
+ * Comparison is exact by default. A command may relax it only for results that Redis itself leaves unspecified (set
+ * order, timestamps, random choices). Errors are always compared as errors.
  */
 import { type Reply, show } from './reply.ts'
 
@@ -18,21 +18,21 @@ export type Comparison =
   | { readonly how: 'scan-pairs' }
   /** Only the type of the reply. */
   | { readonly how: 'type' }
-  /** The type, and for aggregates their length and the types of their members, in depth. */
+  /** The type and, for aggregates, the length and member types, recursively. */
   | { readonly how: 'shape' }
-  /** Like exact, but lists of words in status form (flags, categories) in any order; at most `count` members. */
+  /** Like exact, but only the first `count` members. Lists of simple strings (flags, categories) may be in any order. */
   | { readonly how: 'head'; readonly count: number }
   /** Integers (or lists of them) that can differ because the clock advances. -1 and -2 must be equal. */
   | { readonly how: 'near'; readonly tolerance: number }
   /** Numbers in text that can differ in their last digits. */
   | { readonly how: 'round'; readonly digits: number }
-  /** Like exact, after all ids of 40 hex characters and all numbers were replaced. */
+  /** Like exact, after masking all 40-character hex IDs and all numbers. */
   | { readonly how: 'masked' }
-  /** Like exact, but the times of consumers and pending entries only roughly, and without `radix-tree-nodes`. */
+  /** Like exact, but compares consumer and pending-entry times approximately and ignores `radix-tree-nodes`. */
   | { readonly how: 'stream-state' }
   /** Only the first word of an error. */
   | { readonly how: 'error-code' }
-  /** Both texts have these `name:value`, `name=value` fields or words. */
+  /** Both replies contain these names, as `name:value` fields, `name=value` fields or plain tokens. */
   | { readonly how: 'fields'; readonly fields: readonly string[] }
   | { readonly how: 'ignore' }
 
@@ -49,7 +49,7 @@ export function difference(ours: Reply, theirs: Reply, comparison: Comparison = 
   return isSame ? undefined : `ours   ${show(ours)}\n  theirs ${show(theirs)}`
 }
 
-/** Two replies are equal exactly if their canonical texts are. */
+/** Two replies are equal if and only if their canonical forms are. */
 function canonical(reply: Reply, comparison: Comparison): string {
   const { type, value } = reply
   if (type === 'error') {
@@ -170,7 +170,7 @@ function missingField(ours: Reply, theirs: Reply, fields: readonly string[]): st
   return imagined.length > 0 ? `the oracle has no ${imagined.join(', ')}: mend the script` : undefined
 }
 
-/** Names in `name:value` and `name=value` texts, and every member of a list. */
+/** Splits all strings in the reply into tokens at whitespace, `,`, `:` and `=`. */
 function words(reply: Reply): Set<string> {
   const found = new Set<string>()
   if (typeof reply.value !== 'string') {

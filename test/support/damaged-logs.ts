@@ -1,5 +1,6 @@
 /*
- * Damaged logs: a few writes, and their log with each byte in turn cut or flipped. The simulator and real processes get the same.
+ * A few writes, and variants of their WAL that are truncated or bit-flipped at each byte in turn. Shared by the
+ * simulator and the real-process tests.
  */
 import { type DiskImage, withFlippedBit } from './simulated-disk.ts'
 
@@ -8,7 +9,7 @@ export const AUDIT = 'MGET a b'
 export const REFUSAL = /log\.1 is corrupt at byte \d+, and no other node .*: run hypercache check/
 
 const LOG = 'log.1'
-/** Of the zeros behind the records. */
+/** How far to continue into the zero padding after the last record. */
 const ZEROS_TRIED = 40
 
 export function* damagedLogsOf(image: DiskImage): Generator<[what: string, image: DiskImage]> {

@@ -1,17 +1,17 @@
 /*
- * Eventually: waits until a claim about other processes is true.
+ * Polls until a condition holds.
  *
- * The pause between two checks grows. A check costs the nodes processor time, and tests that run side by side share two cores.
+ * The interval backs off, because each check costs the nodes CPU time and parallel tests share two cores.
  */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const PAUSE_MS_MIN = 5
 const PAUSE_MS_MAX = 250
-/** A pause is this share of the time that has passed, so a wait ends at most a fifth late. */
+/** The interval is this fraction of the elapsed time, so a wait overshoots by at most 20%. */
 const PAUSE_SHARE = 0.2
 
-/** `what` may be a function, which then describes the last check. */
+/** `what` describes the condition in the timeout error. Pass a function to include the result of the last check. */
 export async function eventually(
   what: string | (() => string),
   claim: () => boolean | Promise<boolean>,

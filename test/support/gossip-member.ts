@@ -1,8 +1,8 @@
 /*
- * Gossip member: one member of a mesh as a separate process: `gossip-member.ts ID [SEED...]`.
+ * Runs one gossip member as a separate process: `gossip-member.ts ID [SEED...]`.
  *
- * It prints each event of its membership as a line of JSON, which is all that a test can see. It ends with its
- * standard input, so that it never outlives the test.
+ * It prints each membership event as a line of JSON, which is all that a test can observe. It exits when stdin closes,
+ * so it never outlives the test.
  */
 import { type GossipEvent, PEKKO_DEFAULTS, startMembership } from '../../gossip/index.ts'
 
@@ -12,7 +12,7 @@ function say(words: Readonly<Record<string, unknown>>): void {
   process.stdout.write(`${JSON.stringify(words)}\n`)
 }
 
-/** Only the type of the event and its member. */
+/** Reduces an event to its type and the member it concerns. */
 function recordOf(event: GossipEvent): Record<string, unknown> {
   if ('member' in event) return { type: event.type, id: event.member.id, birth: event.member.birth }
   if ('record' in event && event.record !== undefined) {
@@ -28,7 +28,7 @@ const running = await startMembership({
   host: '127.0.0.1',
   port: 0,
   seeds,
-  // Faster than is sensible in a real network; a suspected process still has one and a half seconds to reply.
+  // Too aggressive for a real network, but a suspected process still has 1.5 seconds to respond.
   swim: { probeIntervalMs: 500, pingTimeoutMs: 250, gossipIntervalMs: 100, suspicionMult: 3 },
   splitBrain: { ...PEKKO_DEFAULTS, stableAfterMs: 3000 },
   timings: { tickMs: 250 },

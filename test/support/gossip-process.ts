@@ -1,7 +1,7 @@
 /*
- * Gossip process: starts a member in a separate process and records its events.
+ * Starts a gossip member in a child process and records its events.
  *
- * A test waits for events, never for time to pass; if one does not arrive in time, the error lists all that did.
+ * Tests wait for events rather than sleeping. On a timeout, the error lists all events received so far.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
@@ -62,7 +62,7 @@ export class GossipProcess {
     await Promise.all(ended)
   }
 
-  /** The first matching event from position `from` on, present or future. */
+  /** Resolves with the first matching event at index `from` or later, waiting for it if necessary. */
   hears(isIt: (event: MemberEvent) => boolean, what: string, from = 0): Promise<MemberEvent> {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {

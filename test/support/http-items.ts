@@ -1,7 +1,7 @@
 /**
- * HTTP items: a client of the routes /internal/set, get and del. It implements the item port over HTTP and JSON.
+ * An HTTP client for the /internal/set, get and del routes. Implements ItemPort over JSON.
  *
- * A refused connection means that nothing was done; a connection that breaks later leaves the outcome open.
+ * A refused connection means the request had no effect. If the connection breaks later, the outcome is unknown.
  */
 import { Buffer } from 'node:buffer'
 import { Agent, request as httpRequest, type IncomingMessage } from 'node:http'
@@ -33,11 +33,11 @@ import type { Level } from '../../src/session/consistency-level.ts'
 export interface HttpItemsOptions {
   readonly host: string
   readonly port: number
-  /** An HTTP token of the node; empty: none. */
+  /** The node's HTTP bearer token, or empty for none. */
   readonly token?: string
   readonly deadlineMs?: number
   readonly connectionsMax?: number
-  /** Requests without a response so far; more are refused. */
+  /** Maximum number of requests in flight. Further requests are refused. */
   readonly waitingMax?: number
 }
 

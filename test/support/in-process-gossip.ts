@@ -1,14 +1,14 @@
 /**
- * In-process network: transports in one process that reach each other through a shared registry.
+ * In-process gossip transports that reach each other through a shared registry, so that a large mesh fits in one
+ * process.
  *
- * It behaves like the sockets: bytes are copied, nothing arrives during the call, and an undelivered packet is lost or
- * reported as a failure. So a mesh of many nodes fits into one test or program. Delivery uses the registry's `after`, real
- * or simulated.
+ * They behave like sockets: bytes are copied, delivery is asynchronous, and an undeliverable packet is dropped or
+ * reported as a failure. Delivery is scheduled with the registry's `after`, which may be real or simulated.
  */
 import type { Address, Datagrams, Streams, Timing } from '../../gossip/ports.ts'
 import type { MessageSink, UserMessage } from '../../gossip/user-messages.ts'
 
-/** Packets in flight; further datagrams are lost and further streams fail. */
+/** Maximum number of packets in flight. Beyond it, datagrams are dropped and streams fail. */
 const IN_FLIGHT_COUNT_MAX = 65_536
 
 export interface InProcessEvents {
@@ -71,7 +71,7 @@ export class InProcessRegistry {
       return
     }
     this.counters.streamsFailed++
-    // One report for all failures up to then, so that a fast sender does not fill the queue.
+    // Coalesce failure reports, so that a fast sender cannot flood the queue.
     if (from.failing.size === 0) this.#timing.after(0, () => this.#reportFailed(from))
     from.failing.add(to)
   }
@@ -108,7 +108,7 @@ export class InProcessClusterTransport implements Datagrams, Streams {
     this.#isStarted = true
   }
 
-  /** Packets on their way to this transport are lost, as with a closed socket. */
+  /** Packets in flight to this transport are dropped, as with a closed socket. */
   stop(): void {
     this.#network.leave(this)
     this.#isStarted = false

@@ -1,8 +1,8 @@
 /**
- * In-process wires: wires between nodes of one process, for tests and simulations. They behave like
- * TCP: every write is copied and arrives later, in order. While the network is cut, data is retried until it
- * gets through. `write` returns false while the window is full, until it has drained. A peer whose machine
- * crashes sends nothing at all. Hooks set the latency and cut connections; without hooks there is no delay.
+ * In-process connections between nodes, for tests and simulations. They behave like TCP: each write is copied and
+ * delivered asynchronously, in order, and is retransmitted while the network is down. `write` returns false once the
+ * window is full, until it drains. A peer whose machine crashes just goes silent. Hooks control latency and link
+ * failures; by default there is no delay.
  */
 import { Buffer } from 'node:buffer'
 import type {
@@ -16,11 +16,11 @@ import type {
 } from '../../src/transport/wires.ts'
 
 export interface InProcessHooks {
-  /** How long bytes take from one address to the other; -1 while the network between them is cut. */
+  /** One-way latency between two addresses, or -1 while the link is down. */
   latencyMs(from: Address, to: Address): number
 }
 
-/** Time between two tries while the network is cut. */
+/** Retransmission interval while the link is down. */
 const retryMs = 200
 /** Above this many bytes in flight in one direction, the writer must wait. */
 const windowBytes = 1024 * 1024
@@ -45,12 +45,12 @@ export class InProcessNetwork {
     this.#listeners.set(address, accept)
   }
 
-  /** New dials to this address are refused; open wires stay. */
+  /** Refuses new connections to this address. Existing ones stay open. */
   unlisten(address: Address): void {
     this.#listeners.delete(address)
   }
 
-  /** The wires of the node at `from`. */
+  /** Returns the dialer for the node at `from`. */
   wiresOf(from: Address): Wires {
     return { dial: (address, events) => this.#dial(from, address, events) }
   }
@@ -84,7 +84,7 @@ export class InProcessNetwork {
     return half
   }
 
-  /** The dial has reached the other machine. */
+  /** Handles a connection attempt arriving at the remote machine. */
   #arrive(half: WireHalf): void {
     if (half.isEnded) return
     const accept = this.#listeners.get(half.to)
@@ -108,7 +108,7 @@ export class InProcessNetwork {
   }
 }
 
-/** One end of a wire: writes go to the other end's events. */
+/** One end of a connection. Writes are delivered to the other end's `events`. */
 class WireHalf implements Wire {
   readonly from: Address
   readonly to: Address
@@ -124,7 +124,7 @@ class WireHalf implements Wire {
   #wayBytes: number
   #isFull: boolean
   #isClosing: boolean
-  /** Reading is paused; `#held` keeps what arrives meanwhile. */
+  /** While reading is paused, incoming events are buffered in `#held`. */
   #isPaused: boolean
   readonly #held: (() => void)[]
 
@@ -177,12 +177,12 @@ class WireHalf implements Wire {
     if (this.#way.length === 1) this.#travel()
   }
 
-  /** Tells the other end that this end is gone, after everything that was sent before. */
+  /** Notifies the other end of the close, after all previously sent data. */
   endOther(end: WireEnd): void {
     this.carry(() => this.other?.receive(() => this.other?.end(end)))
   }
 
-  /** Something has arrived at this end. */
+  /** Runs an incoming event, or buffers it while reading is paused. */
   receive(run: () => void): void {
     if (this.#isPaused || this.#held.length > 0) this.#held.push(run)
     else run()

@@ -1,5 +1,5 @@
 /*
- * Last release: the program of the newest release, compiled from the history of this repository.
+ * Builds the latest release from this repository's git history.
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, symlinkSync } from 'node:fs'
@@ -9,8 +9,8 @@ import { ROOT, readText } from '../tidy/source.ts'
 const git = (...words: string[]): string => execFileSync('git', words, { cwd: ROOT, encoding: 'utf8' }).trim()
 
 /**
- * The commit "Release VERSION" of the newest version in the changelog. A release is itself upgraded from the one before it. While
- * there is no such release, the last commit stands in.
+ * Returns the "Release VERSION" commit of the newest version in the changelog. If HEAD is that commit, returns the
+ * previous release instead. Falls back to HEAD if there is none.
  */
 export function lastReleaseCommit(): string {
   const ownSubject = git('log', '-1', '--format=%s')
@@ -29,7 +29,7 @@ export function peerProtocolOf(commit: string): number {
   return Number(/= (\d+)$/.exec(line)![1])
 }
 
-/** Returns the path of main.js. The packages are those of this checkout, so no network is needed. */
+/** Builds the commit and returns the path of its main.js. Reuses this checkout's node_modules, so no network is needed. */
 export function compileCommit(commit: string, folder: string): string {
   mkdirSync(folder)
   git('archive', '--output', join(folder, 'sources.tar'), commit, ':!test', ':!docs')

@@ -1,10 +1,10 @@
 /*
- * Lua text: pieces of Lua for tests that compare scripts with redis-server.
+ * Lua snippets for tests that compare script behavior with redis-server.
  */
 
 /**
- * Defines `show(...)` in one line. A reply would drop fractions, nils and string keys; this prints them. It hides what no
- * script may rely on: addresses, the order of keys, and the sign of NaN.
+ * Defines `show(...)` on a single line. It prints the fractions, nils and string keys that conversion to a reply would
+ * drop, and hides what scripts cannot rely on: addresses, key order and the sign of NaN.
  */
 export const SHOW = `local function shown(v, depth)
   if type(v) == 'number' then return v ~= v and 'nan' or ('%.17g'):format(v) end
@@ -27,7 +27,7 @@ export function luaString(bytes: string): string {
   return `"${bytes.replace(/[^ -~]|["\\]/g, (byte) => `\\${String(byte.charCodeAt(0)).padStart(3, '0')}`)}"`
 }
 
-/** A template with one script a line. Backslashes belong to Lua, and `¶` is a line break inside a script. */
+/** Template tag for one script per line. Backslashes pass through to Lua, and `¶` is a line break within a script. */
 export function lines({ raw }: TemplateStringsArray): string[] {
   return raw[0]!
     .trim()
@@ -35,7 +35,7 @@ export function lines({ raw }: TemplateStringsArray): string[] {
     .map((line) => line.trim().replaceAll('¶', '\n'))
 }
 
-/** A request that shows all results of a script. As in Lua's shell, a leading `=` stands for `return`. */
+/** Builds an EVAL that prints all return values of a script. As in the Lua REPL, a leading `=` means `return`. */
 export function showing(script: string): string[] {
   const body = script.replace(/^=/, 'return ')
   return [

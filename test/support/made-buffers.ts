@@ -1,8 +1,8 @@
 /*
- * Made buffers: records the lengths of all buffers that a piece of code allocates.
+ * Records the size of every buffer that a function allocates with `Buffer.allocUnsafeSlow`.
  *
- * V8 counts memory outside the heap towards its limit. Code that allocates a buffer for each request therefore causes
- * full garbage collections again and again.
+ * V8 counts off-heap memory toward its GC threshold, so allocating a buffer per request causes frequent full
+ * collections.
  */
 export function buffersMade(run: () => void): number[] {
   const lengths: number[] = []

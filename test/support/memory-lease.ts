@@ -1,13 +1,13 @@
 /**
- * Memory lease: the lease in memory, for tests, the simulator and meshes within one process.
+ * An in-memory lease service for tests, the simulator and single-process meshes.
  *
- * All nodes of a simulation share one register. Lost and late requests and replies are injected, so that a grant whose
- * reply comes late or never can be tested.
+ * All nodes of a simulation share one instance. Requests can be dropped and replies dropped or delayed, to test grants
+ * whose reply arrives late or never.
  */
 import type { Timing } from '../../gossip/ports.ts'
 import type { LeaseAnswer, LeasePort } from '../../gossip/split-brain/lease.ts'
 
-/** Faults between a node and the register, asked once per request. */
+/** Network faults between a node and the lease service, evaluated once per request. */
 export interface LeaseWeather {
   answerDelayMs(): number
   /** The request does not arrive. */

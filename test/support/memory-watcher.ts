@@ -1,6 +1,6 @@
 /*
- * Memory watcher: stands in for the memory limit of a container, which needs root. It kills each node of a mesh whose resident
- * memory has been above the limit. It reads the peak that the kernel keeps, so it misses none between two looks.
+ * Emulates a container memory limit, which would require root, by killing any node whose RSS has exceeded the limit. It
+ * reads the kernel's high-water mark, so it cannot miss a spike between polls.
  */
 import { readFileSync } from 'node:fs'
 import type { MeshMember, MeshProcesses } from './mesh-processes.ts'
@@ -8,9 +8,9 @@ import type { MeshMember, MeshProcesses } from './mesh-processes.ts'
 const LOOK_MS = 10
 
 export class MemoryWatcher {
-  /** The names of the nodes that it has killed. */
+  /** Names of the nodes killed so far. */
   readonly killed = new Set<string>()
-  /** By the name of the node. */
+  /** Peak RSS by node name. */
   readonly peakBytes = new Map<string, number>()
   readonly #mesh: MeshProcesses
   readonly #bytesMax: number
@@ -31,7 +31,7 @@ export class MemoryWatcher {
     }
   }
 
-  /** Looks a last time. */
+  /** Stops the timer and polls one last time. */
   stop(): void {
     clearInterval(this.#timer)
     this.look()
@@ -42,7 +42,7 @@ export class MemoryWatcher {
   }
 }
 
-/** 0: the process has just ended. */
+/** Returns the peak RSS, or 0 if the process has just exited. */
 function peakOf({ server }: MeshMember): number {
   try {
     return (

@@ -1,9 +1,8 @@
 /*
- * Mesh processes: a mesh of real processes on loopback: nodes that start, die, restart with the same name and port,
- * are frozen, and leave.
+ * Runs a mesh of real processes on loopback. Nodes can be started, killed, frozen, removed, and restarted with the same
+ * name and port.
  *
- * A test says what happens to which node, and waits for replies of nodes, never for a fixed time. All processes are
- * killed with their test.
+ * Tests wait for replies from nodes rather than sleeping. All processes are killed when the test ends.
  */
 import assert from 'node:assert/strict'
 import { ChildServer, freePort } from './child-server.ts'
@@ -20,13 +19,13 @@ const SHOWN_MAX = 3000
 const LOOK_MS = 20
 export const BROKER_FLAGS: readonly string[] = ['--virtual-nodes', '0']
 export const SPREAD_FLAGS: readonly string[] = ['--placement', 'spread']
-/** A mesh with no more nodes than copies is together by default. */
+/** A mesh with no more nodes than its replication factor defaults to single-primary mode. */
 export const PLACEMENT_FLAGS = { together: [], spread: SPREAD_FLAGS } as const
 export type Placement = keyof typeof PLACEMENT_FLAGS
 export const PLACEMENTS: readonly Placement[] = ['together', 'spread']
 const SLOT_COUNT = 16384
 
-/** The place of a node: its address, and how a command is run there. */
+/** Where a node runs: its address, and how to launch a command there. */
 export interface Place {
   readonly host: string
   /** The address that the node listens on, if that is not `host`. */
@@ -87,7 +86,7 @@ export class MeshMember {
     return this.#server !== undefined && !this.#server.hasExited
   }
 
-  /** Waits until the node answers PING, which is before it has found the others. */
+  /** Starts the process and waits until it replies to PING. It may not have discovered its peers yet. */
   async start(seeds: readonly string[]): Promise<void> {
     const { host, name, port } = this
     const own = ['--port', String(port), '--bind', this.#place.bind ?? host, '--id', name, '--mesh', 'yes']
@@ -132,8 +131,8 @@ export class MeshProcesses {
   }
 
   /**
-   * Starts `count` nodes at once and waits until they are one mesh. `firstFlags`: additional flags of the first one.
-   * `environment`: additional variables for all nodes.
+   * Starts `count` nodes concurrently and waits until they form one mesh. `nodeFlags[i]` holds extra flags for node i,
+   * and `environment` extra variables for all nodes.
    */
   static async form(
     count: number,
@@ -146,7 +145,8 @@ export class MeshProcesses {
     for (let i = 0; i < count; i++) await mesh.#make(firstFlags[i])
     try {
       const seeds = mesh.members.filter(({ isBroker }) => !isBroker).map(({ bus }) => bus)
-      // A node that is still starting when another one fails could not be killed yet, and would run for ever.
+      // Wait for every start to settle. A node still starting when another fails could not be killed yet and would
+      // leak.
       const starts = await Promise.allSettled(mesh.members.map((member) => member.start(seeds)))
       for (const start of starts) if (start.status === 'rejected') throw start.reason
       await mesh.formed(count)
@@ -157,7 +157,7 @@ export class MeshProcesses {
     return mesh
   }
 
-  /** As `form`, and then the mesh has confirmed some writes. */
+  /** Like `form`, but also waits until the mesh acknowledges writes. */
   static async start(...options: Parameters<typeof MeshProcesses.form>): Promise<MeshProcesses> {
     const mesh = await MeshProcesses.form(...options)
     try {
@@ -170,8 +170,8 @@ export class MeshProcesses {
   }
 
   /**
-   * While slots change their primary, the outcome of a write may be unknown. This waits until writes to many slots,
-   * through every node, are confirmed three times in a row.
+   * Writes may have an unknown outcome while slots change primary. Waits until writes to many slots, through every
+   * node, are acknowledged three rounds in a row.
    */
   async #untilWritable(): Promise<void> {
     const clients = await Promise.all(this.members.map((member) => member.connect()))
@@ -228,7 +228,7 @@ export class MeshProcesses {
     return [primary!, second!, third!]
   }
 
-  /** Starts another node; the others know it a moment after this returns. */
+  /** Starts another node. Its peers discover it shortly after this returns. */
   async add(flags: readonly string[] = [], name?: string): Promise<MeshMember> {
     const seeds = this.running.filter(({ isBroker }) => !isBroker).map(({ bus }) => bus)
     const member = await this.#make(flags, name)
@@ -243,8 +243,8 @@ export class MeshProcesses {
   }
 
   /**
-   * True if this many nodes agree on the owners, each running one is ready to be primary, and each slot has exactly
-   * one primary.
+   * Waits until `count` nodes agree on slot ownership, every running node is ready to be a primary, and every slot has
+   * exactly one primary.
    */
   async formed(count: number, deadlineMs = DEADLINE_MS): Promise<void> {
     const { running } = this
@@ -283,7 +283,7 @@ export function figuresOf({ value }: Reply): Figures {
   return new Map(flat.flatMap((name, i) => (i % 2 === 0 ? [[name, flat[i + 1]!] as const] : [])))
 }
 
-/** `owners`: the views of nodes that own slots; `primaries`: the views of nodes that should be primary of some. */
+/** `owners` and `primaries` index into `views`: the nodes that own slots, and those that must be the primary of some. */
 function isFormed(
   views: readonly Figures[],
   count: number,
@@ -291,7 +291,7 @@ function isFormed(
   primaries: readonly number[],
 ): boolean {
   const isOne = new Set(views.map((view) => view.get('mesh_fingerprint'))).size === 1
-  // Nodes without data are no members.
+  // Edge nodes are not members.
   const membersCount = count - (views.length - owners.length)
   const areAll = views.every((view) => view.get('mesh_nodes') === String(membersCount))
   const areOk = owners.every((i) => {
@@ -320,7 +320,7 @@ export async function until(
   const describe = (): string =>
     `${member.name} still answers ${argv.join(' ')} with ${show(reply, 2000)}\n${('server' in member ? member.server : member).output}`
   const check = async (): Promise<boolean> => {
-    // A mesh that is together closes the connection of a write whose outcome is unknown.
+    // In single-primary mode, the node closes the connection when a write's outcome is unknown.
     if (client.isClosed) client = await member.connect()
     reply = await client.call(...argv)
     return reply.type !== 'closed' && isWanted(reply)

@@ -1,9 +1,10 @@
 /*
- * Mesh subject: a mesh that takes the place of one server in tests that compare two servers.
+ * Lets a mesh stand in for a single server in differential tests. Clients must not notice the difference.
  *
- * A client must not notice the difference. Its node owns nothing: it forwards requests to one node that owns every
- * slot, or to two nodes that are each the primary of half of the slots and replicas for each other. Or its node is
- * a replica in a mesh with default settings.
+ * The client connects to one of:
+ * - an edge node that forwards to a single node that owns every slot;
+ * - an edge node that forwards to two nodes, each the primary of half the slots and a replica of the rest;
+ * - a replica in a mesh with default settings.
  */
 import assert from 'node:assert/strict'
 import { primariesOf } from '../process/primaries.ts'
@@ -11,12 +12,12 @@ import { BROKER_FLAGS, MeshProcesses, SPREAD_FLAGS, until } from './mesh-process
 import type { Reply } from './reply.ts'
 import type { RespSocket } from './resp-socket.ts'
 
-/** The interface that comparisons need of a server. */
+/** What differential tests need from the server under test. */
 export interface Subject {
   readonly name: string
   readonly hasExited: boolean
   readonly output: string
-  /** Keys of other nodes, one for each; none for a single server. */
+  /** One key for each primary other than the entry node. Unset for a single server. */
   readonly farKeys?: readonly string[]
   connect(): Promise<RespSocket>
   /** One connection to each node; a single server has only `connect`. */
@@ -25,20 +26,20 @@ export interface Subject {
 }
 
 const NODES = 3
-/** Owners that have just agreed may refuse each other's first writes. */
+/** Right after agreeing on placement, owners may still refuse each other's first writes. */
 const WARM_UP = Array.from({ length: 200 }, (_, i) => `warm:${i}`)
 
-/** Every key is at one other node. */
+/** Starts a mesh in which a single remote node owns every key. */
 export function startBrokeredSubject(flags: readonly string[] = []): Promise<Subject> {
   return startSubjectWith([...SPREAD_FLAGS, '--replication-factor', '1', ...flags], NODES - 1)
 }
 
-/** Every key is at one of two other nodes, and a write needs both. */
+/** Starts a mesh in which two remote primaries split the keys, and every write needs both nodes. */
 export function startDividedSubject(flags: readonly string[] = []): Promise<Subject> {
   return startSubjectWith([...SPREAD_FLAGS, '--replication-factor', '2', ...flags], 1)
 }
 
-/** The default mesh, entered at a replica. */
+/** Starts a mesh with default settings, with clients connecting to a replica. */
 export function startDefaultSubject(flags: readonly string[] = []): Promise<Subject> {
   return startSubjectWith(flags, 0, 1)
 }

@@ -1,6 +1,6 @@
 /*
- * Fencing for tests that wire the parts of a node by hand, without links: every permit is valid, and a write counts as fenced as
- * soon as its frame has failed. test/simulation/fencing.test.ts tests the real protocol.
+ * Fencing stub for tests that assemble a node's components by hand, without links. Every permit is valid, and a write
+ * counts as fenced as soon as its frame fails. test/simulation/fencing.test.ts covers the real protocol.
  */
 import type { Fences } from '../../src/routing/forwarding/fencing.ts'
 

@@ -1,5 +1,6 @@
 /**
- * No leases [Adapter]: a primary that has granted no lease, for the tests of parts that must ask before they show a write.
+ * Lease stub for a primary that has granted no leases. Used to test components that check leases before exposing a
+ * write.
  */
 import type { StableWrites } from '../../src/replication/ownership/context.ts'
 import type { ForwardedHost } from '../../src/routing/forwarding/forwarded-requests.ts'

@@ -1,9 +1,8 @@
 /*
- * Our node: starts this server as a child process, from source by default, or from the build with
- * HYPERCACHE_NODE=dist.
+ * Starts HyperCache as a child process: from source by default, or from the build with HYPERCACHE_NODE=dist.
  *
- * It is started exactly as by a user, on loopback, with its own port. Tests that compare two servers can use another
- * subject: HYPERCACHE_SUBJECT=redis compares Redis with itself, which must show no difference.
+ * It is started the way a user would start it, on a free loopback port. In differential tests, HYPERCACHE_SUBJECT=redis
+ * compares Redis with itself instead, which must show no differences.
  */
 import { fileURLToPath } from 'node:url'
 import { ChildServer } from './child-server.ts'
@@ -24,10 +23,10 @@ export function startOurNode(flags: readonly string[] = []): Promise<ChildServer
     String(port),
     '--bind',
     '127.0.0.1',
-    // A single node unless the flags say otherwise: its bus port may be in use.
+    // Standalone unless the flags override it, since the bus port may be in use.
     '--mesh',
     'no',
-    // As redis-server, also when the tests run in a container.
+    // No memory limit, like redis-server, even when the tests run in a container.
     ...['--maxmemory', '0'],
     ...flags,
   ])

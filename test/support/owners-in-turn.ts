@@ -1,6 +1,6 @@
 /*
- * Owners in turn: a simple placement for tests: the first owner of slot s is the member s modulo their number, and
- * the next members follow.
+ * Round-robin placement for tests. The first owner of a slot is member `slot % members.length`, and the following
+ * members are its other owners.
  */
 import type { OwnersTable } from '../../src/replication/ownership/owners-table.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'

@@ -1,6 +1,6 @@
 /*
- * Packed: the package as users get it. A copy of the sources is packed in a temporary folder, so the dist of the repository,
- * from which other tests start nodes, stays as it is. Nothing here needs a network.
+ * Builds the npm package as users receive it. Packs a copy of the sources in a temporary directory, to leave the
+ * repository's dist untouched while other tests run nodes from it. Needs no network.
  */
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -25,9 +25,15 @@ export interface Packed {
   /** The path of the .tgz file. */
   readonly tarball: string
   readonly files: readonly string[]
-  /** For npm and npx: offline, with an empty cache, and without the settings of the npm and the test runner around this test. */
+  /**
+   * Environment for npm and npx: offline, with an empty cache, and without settings inherited from npm or the test
+   * runner.
+   */
   readonly env: NodeJS.ProcessEnv
-  /** Installs the package in a new project, and returns its folder. `linked`: further packages, taken from the repository. */
+  /**
+   * Installs the package into a new project and returns its directory. `linked` lists extra packages to symlink from
+   * the repository.
+   */
   install(linked?: readonly string[]): string
   remove(): void
 }

@@ -1,8 +1,8 @@
 /*
- * Prng: a small random generator for tests; one seed gives one run.
+ * A small deterministic PRNG for tests.
  *
- * The algorithm is mulberry32 with 32 bits of state, which is good enough to choose commands and bytes, and the same
- * on every machine.
+ * Uses mulberry32. Its 32 bits of state are enough for choosing commands and bytes, and it gives the same sequence on
+ * every machine.
  */
 export class Prng {
   private state: number
@@ -56,7 +56,7 @@ export function seedOfRun(): number {
   return given === undefined || given === '' ? Math.floor(Math.random() * 0xffffffff) : Number(given) >>> 0
 }
 
-/** A separate seed for each sequence, so that a failed one can be repeated without those before it. */
+/** Derives a seed for each sequence, so that a failure can be reproduced without running the earlier sequences. */
 export function seedOf(seedOfAll: number, index: number): number {
   return (Math.imul(seedOfAll ^ 0x9e3779b9, 0x85ebca6b) + Math.imul(index, 0xc2b2ae35)) >>> 0
 }

@@ -1,9 +1,9 @@
 /*
- * Real Redis: starts the installed redis-server without files on disk; or, for replies that only Redis Cluster gives,
- * a cluster of one node with all slots.
+ * Starts the installed redis-server without persistence. For replies specific to Redis Cluster, it can also start a
+ * single-node cluster that owns all slots.
  *
- * If it is not installed, tests that need it are skipped with a message, or fail if HYPERCACHE_REQUIRE_REDIS is set
- * (CI sets it).
+ * If redis-server is not installed, tests that need it are skipped with a message, or fail if HYPERCACHE_REQUIRE_REDIS
+ * is set (as it is in CI).
  */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -49,7 +49,7 @@ export function startRealRedis(
 
 export type ServerKind = 'redis-7' | 'valkey-9' | 'redis-8'
 
-/** The variables that name the programs of the newer servers. .ci/run sets them. */
+/** Environment variables with the paths of the newer servers' executables. Set by .ci/run. */
 const VARIABLES = { 'valkey-9': 'HYPERCACHE_VALKEY_9', 'redis-8': 'HYPERCACHE_REDIS_8' }
 
 export function hasServer(kind: ServerKind): boolean {
@@ -62,7 +62,7 @@ export function startServer(kind: ServerKind, flags: readonly string[] = []): Pr
   return startRealRedis(flags, kind === 'redis-7' ? undefined : process.env[VARIABLES[kind]])
 }
 
-/** Redis Cluster needs a file for its configuration, and a moment until its state is ok. */
+/** Starts a single-node Redis Cluster, with a temporary directory for its config file, and waits until its state is ok. */
 export async function startRealCluster(flags: readonly string[] = []): Promise<ChildServer> {
   const directory = mkdtempSync(path.join(tmpdir(), 'cluster-oracle-'))
   process.on('exit', () => rmSync(directory, { recursive: true, force: true }))

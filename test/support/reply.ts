@@ -31,7 +31,7 @@ export interface Reply {
   readonly value: string | readonly Reply[]
 }
 
-/** The replies that stand for a closed connection and for no reply in time. */
+/** Pseudo-replies that represent a closed connection and a timeout. */
 export const CLOSED: Reply = { type: 'closed', value: '' }
 export const SILENCE: Reply = { type: 'silence', value: '' }
 
@@ -141,7 +141,7 @@ export function encodeRequest(argv: readonly Argument[]): Buffer {
   return Buffer.concat(parts)
 }
 
-/** The reply as one short line for readers, with its type where that is not obvious. */
+/** Formats the reply as one short line, including its type where that is not obvious. */
 export function show(reply: Reply | undefined, limit = 300): string {
   const text = reply === undefined ? '(nothing)' : render(reply)
   return text.length > limit ? `${text.slice(0, limit)}... (${text.length} characters)` : text

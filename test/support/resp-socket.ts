@@ -1,8 +1,8 @@
 /*
- * Resp socket: a raw client for tests. It sends any bytes, and returns every reply with its type.
+ * A raw RESP client for tests. It can send arbitrary bytes, and returns every reply with its type.
  *
- * It does not throw for anything that a server is allowed to do. A closed socket and a missing reply are replies too
- * (CLOSED, SILENCE), so that two servers can be compared completely. Push messages are kept separately.
+ * It never throws on legal server behavior. A closed socket and a timeout are returned as pseudo-replies (CLOSED,
+ * SILENCE), so that they can be compared between two servers too. Push messages are queued separately.
  */
 import net from 'node:net'
 import { type Argument, CLOSED, encodeRequest, type Reply, ReplyParser, SILENCE } from './reply.ts'
@@ -82,7 +82,7 @@ export class RespSocket {
     return this.next()
   }
 
-  /** Waits for the next reply in order, but not for ever. */
+  /** Returns the next reply, or CLOSED or SILENCE if none arrives. */
   async next(deadlineMs = DEADLINE_MS): Promise<Reply> {
     await this.until(() => this.replies.length > 0, deadlineMs)
     return this.replies.shift() ?? (this.isClosed ? CLOSED : SILENCE)
@@ -94,7 +94,7 @@ export class RespSocket {
     return this.replies.splice(0, count)
   }
 
-  /** Waits until this many replies are unread, and leaves them there. */
+  /** Waits until `count` replies are buffered, without consuming them. */
   async holds(count: number, deadlineMs = DEADLINE_MS): Promise<void> {
     await this.until(() => this.replies.length >= count, deadlineMs)
   }
@@ -108,7 +108,7 @@ export class RespSocket {
     return this.isClosed
   }
 
-  /** Waits until the condition is true, the peer has closed, or nothing arrived until the deadline. */
+  /** Waits until the condition holds, the peer closes, or no data has arrived for `deadlineMs`. */
   private async until(claim: () => boolean, deadlineMs: number): Promise<void> {
     while (!claim() && !this.isClosed) {
       const isLate = await new Promise<boolean>((resolve) => {

@@ -1,8 +1,7 @@
 /*
- * Seeded tests: run once for each of several seeds, and name the seed that failed.
+ * Runs a test once per seed and reports the seed that failed.
  *
- * `SEED=5 npm test -- FILE` runs every test of the file with only that seed, so that any failure can be
- * repeated.
+ * To reproduce a failure, `SEED=5 npm test -- FILE` runs every test in the file with only that seed.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -22,7 +21,6 @@ export function seeded(name: string, seeds: readonly number[], run: (seed: numbe
   })
 }
 
-/** New random seeds. */
 export function freshSeeds(count: number): number[] {
   return Array.from({ length: count }, () => Math.floor(Math.random() * 2 ** 31))
 }

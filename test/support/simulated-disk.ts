@@ -1,17 +1,17 @@
 /*
- * Simulated disk: the files of one machine, with all that a real disk does to them. It outlives the processes that use it.
+ * Simulates one machine's disk, including its failure modes. The disk outlives the processes that use it.
  *
- * A write is in the cache until a sync that began after it has ended. A power loss keeps any of the unsynced sectors, in any order,
- * and any of the unsynced changes of names. A killed process loses nothing.
+ * A write is durable only once a sync that started after it has completed. A power loss keeps an arbitrary subset of
+ * the unsynced sectors and directory changes. Killing a process loses nothing.
  */
 import type { DiskFile, Folder } from '../../src/disk/folder.ts'
 import type { SimulatedRandom } from './simulated-random.ts'
 
-/** Far smaller than a real one, so that short records tear too. */
+/** Far smaller than a real sector, so that even short records can be torn. */
 const SECTOR_BYTES = 16
 const SYNC_MS_MAX = 3
 
-/** Without bytes: the file is cut to this size. */
+/** A write or, if `bytes` is absent, a truncation to `position`. */
 interface Change {
   readonly position: number
   readonly bytes?: Buffer
@@ -50,11 +50,11 @@ export type DiskImage = ReadonlyMap<string, Buffer>
 export class SimulatedDisk {
   capacityBytes = 2 ** 40
   syncMsMax = SYNC_MS_MAX
-  /** No sync of a file with such a name ends, until `recover`. */
+  /** Syncs of files whose name matches hang until `recover` is called. */
   hangsAt: RegExp | undefined
   /** The next sync throws this. */
   failure: Error | undefined
-  /** Called at each write, sync and change of a name. */
+  /** Called on every write, sync and directory change. */
   onStep: (() => void) | undefined
   readonly #rng: SimulatedRandom
   #names = new Map<string, Inode>()
@@ -70,7 +70,7 @@ export class SimulatedDisk {
     return [...this.#names.values()].reduce((sum, { cached }) => sum + cached.size, 0)
   }
 
-  /** The files as a program would read them now. */
+  /** The files as a process would currently read them, including unsynced data. */
   get image(): DiskImage {
     return new Map([...this.#names].map(([name, { cached }]) => [name, cached.copy().bytes]))
   }
@@ -87,7 +87,7 @@ export class SimulatedDisk {
     this.#unsyncedNames = []
   }
 
-  /** The disk is fast again, and the syncs that hang go on. */
+  /** Restores normal latency and resumes hung syncs. */
   recover(): void {
     this.syncMsMax = SYNC_MS_MAX
     this.hangsAt = undefined
@@ -114,7 +114,7 @@ export class SimulatedDisk {
     }
   }
 
-  /** The port of one process. `after`: its timers, which end with it. */
+  /** Returns the file system port for one process. `after` is that process's timer, so pending I/O dies with it. */
   folder(after: (delayMs: number, run: () => void) => void): Folder {
     const later = (run: () => void): void => {
       this.onStep?.()
@@ -199,7 +199,7 @@ export class SimulatedDisk {
   }
 }
 
-/** The same files with one bit flipped. */
+/** Returns a copy of the image with one bit flipped. */
 export function withFlippedBit(image: DiskImage, name: string, position: number, bit = 0): DiskImage {
   const bytes = Buffer.from(image.get(name)!)
   bytes[position]! ^= 1 << bit

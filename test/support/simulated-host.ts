@@ -1,9 +1,9 @@
 /*
- * Simulated host: one address of a simulation, and the processes that run there one after the other.
+ * A simulated host (one address) and the successive processes that run on it.
  *
- * The address keeps its counters and its wall clock, which may be wrong, drift and jump. A process ends with a crash,
- * and so do its timers and streams. A paused process keeps what arrives, within limits, until it is resumed: SIGSTOP
- * and SIGCONT.
+ * The host keeps the traffic counters and the wall clock, which can be offset, drift or jump. A crash ends a process
+ * along with its timers and streams. A paused process (SIGSTOP) buffers incoming data, up to a limit, until it is
+ * resumed (SIGCONT).
  */
 import type { Address } from '../../gossip/ports.ts'
 import type { SimulatedRandom } from './simulated-random.ts'
@@ -19,13 +19,13 @@ export interface SimulatedHandlers {
 export interface ClockSkew {
   /** How far the wall clock is ahead. */
   readonly offsetMs?: number
-  /** How much too fast the wall clock runs, in parts per million. */
+  /** Wall-clock drift in parts per million. Positive values run fast. */
   readonly driftPpm?: number
 }
 
 /** An event at a host; `deliver` is only called while the process runs and is not paused. */
 export interface Happening {
-  /** The value that enters the hash of the trace. */
+  /** This event's contribution to the trace hash. */
   readonly trace: number
   fire(): void
   deliver(): void
@@ -59,7 +59,7 @@ export class SimulatedHost {
     this.index = index
   }
 
-  /** The present offset of the wall clock. */
+  /** Returns the current wall-clock offset. */
   skewMs(nowMs: number): number {
     return this.offsetMs + (nowMs - this.driftSinceMs) * this.driftRate
   }
@@ -79,9 +79,9 @@ export class SimulatedLife {
   handlers: SimulatedHandlers | undefined = undefined
   isEnded = false
   isPaused = false
-  /** How long the monotonic clock has stood still, as it may in a suspended virtual machine. */
+  /** Total time the monotonic clock was stopped, as can happen in a suspended VM. */
   suspendedMs = 0
-  /** When the last bytes in flight to another process will arrive: streams keep their order. */
+  /** Arrival time of the last bytes in flight to each process. Used to keep streams in order. */
   readonly streamTails = new Map<SimulatedLife, number>()
   private heldTimers: Happening[] = []
   private heldDatagrams: Happening[] = []
@@ -95,7 +95,7 @@ export class SimulatedLife {
     this.monotonicZeroMs = Math.floor(rng.random() * 1e6)
   }
 
-  /** Fails the streams that no process will read: their senders are notified. */
+  /** Ends the process. Returns its unread stream messages, so that their senders can be notified of the failure. */
   end(): Happening[] {
     const streams = this.heldStreams
     this.isEnded = true
@@ -110,7 +110,7 @@ export class SimulatedLife {
     this.heldTimers.push(timer)
   }
 
-  /** False when the socket's buffer is full: the datagram is gone. */
+  /** Returns false, dropping the datagram, if the socket buffer is full. */
   holdDatagram(datagram: Happening, bytes: number, bytesMax: number): boolean {
     if (this.heldDatagramBytes + bytes > bytesMax) return false
     this.heldDatagramBytes += bytes
@@ -126,7 +126,7 @@ export class SimulatedLife {
     return true
   }
 
-  /** Everything that waited, in the order of an event loop: timers, then arrivals. */
+  /** Returns the buffered events in event-loop order: timers first, then I/O. */
   resume(): Happening[] {
     const held = [...this.heldTimers, ...this.heldDatagrams, ...this.heldStreams]
     this.heldTimers = []

@@ -1,9 +1,8 @@
 /*
- * Simulated mesh: many memberships in one simulated world; the code is the same that runs over UDP.
+ * Runs many Membership instances in one simulation, using the same code that runs over UDP.
  *
- * The mesh sees the state of all its members, so that a test can check in one line whether all of them agree. It can
- * grow from its first member, or start complete: then all members know each other, and thousands need not be
- * simulated joining.
+ * It can see every member's state, so a test can check convergence in one line. The mesh either grows from its first
+ * member or starts fully formed, which avoids simulating thousands of joins.
  */
 import { EMPTY_STATE } from '../../gossip/agreement/merge.ts'
 import type { MeshState, StateMember } from '../../gossip/agreement/mesh-state.ts'
@@ -26,13 +25,13 @@ export interface MeshOptions {
   readonly size: number
   readonly links?: Partial<LinkHabits>
   readonly membership?: Partial<MembershipOptions>
-  /** Additional settings of one member. */
+  /** Per-member option overrides. */
   readonly membershipOf?: (index: number) => Partial<MembershipOptions>
   readonly timings?: Partial<MembershipTimings>
   readonly rolesOf?: (index: number) => readonly string[]
   readonly seedsOf?: (index: number) => readonly Address[]
   readonly skewOf?: (index: number) => ClockSkew
-  /** Shared lists, which make thousands of members fit into one process. */
+  /** Shares member lists between members, so that thousands fit in one process. */
   readonly pool?: MembersPool
   /** The number of members that start per second of virtual time. */
   readonly startsPerSecond?: number
@@ -50,7 +49,7 @@ export class SimulatedMesh {
   readonly world: SimulatedWorld
   /** The newest process at each address. */
   readonly members = new Map<Address, Membership>()
-  /** Events of all members, while they are recorded. */
+  /** Events emitted by all members while `isRecording` is set. */
   readonly heard: Heard[] = []
   isRecording = true
   readonly #options: MeshOptions
@@ -67,14 +66,14 @@ export class SimulatedMesh {
     return this.members.get(addressOf(index))!
   }
 
-  /** Running and not frozen. */
+  /** Members that are running and not paused. */
   get awake(): Membership[] {
     return [...this.members.entries()]
       .filter(([address, one]) => one.isRunning && this.world.isUp(address) && !this.world.isPaused(address))
       .map(([, membership]) => membership)
   }
 
-  /** Starts member `index`, or its next process. */
+  /** Starts or restarts member `index`. */
   start(index: number, seeds?: readonly Address[]): Membership {
     const membership = this.#birth(index)
     membership.start(seeds ?? this.#options.seedsOf?.(index) ?? [addressOf(0)])
@@ -98,7 +97,7 @@ export class SimulatedMesh {
   }
 
   resume(index: number): void {
-    // As in system.ts: the timer that measures the delay of the event loop is among the first that run again.
+    // As in system.ts, the event-loop lag timer is among the first to fire after a pause.
     this.at(index).onLoopLag(this.world.nowMs - (this.#pausedMs.get(index) ?? this.world.nowMs))
     this.world.resume(addressOf(index))
   }
@@ -107,7 +106,7 @@ export class SimulatedMesh {
     this.world.partition(...sides.map((side) => side.map(addressOf)))
   }
 
-  /** In both directions. */
+  /** Cuts the link in both directions. */
   cut(a: number, b: number): void {
     this.world.cut(addressOf(a), addressOf(b))
     this.world.cut(addressOf(b), addressOf(a))
@@ -184,13 +183,13 @@ export function idOf(index: number): string {
   return `m${String(index).padStart(5, '0')}`
 }
 
-/** The member of an event, if it is about one member. */
+/** Returns the ID of the member that an event concerns, if any. */
 export function subjectOf(event: GossipEvent): string | undefined {
   if ('id' in event) return event.id
   return 'member' in event ? event.member.id : undefined
 }
 
-/** The state that all members start with in a mesh where all are up. */
+/** Builds the initial state of a fully formed mesh, with all members up. */
 export function grown(records: readonly MemberRecord[]): Remembered {
   const members = new Map<string, StateMember>()
   for (const [at, { id, birth, address, roles }] of records.entries()) {

@@ -1,23 +1,22 @@
 /*
- * Simulated network: decides how long a packet between two hosts takes, whether it arrives, and which hosts are cut
- * off.
+ * Models the network between simulated hosts: latency, loss and connectivity.
  *
- * All links share one set of properties, single directions can have their own, and on top of them there are cuts (one
- * direction) and partitions (isolated sides). Every packet draws its own latency, so packets can overtake each other.
+ * All links share a default profile, which can be overridden per direction. One-way cuts and partitions apply on top of
+ * that. Each packet gets its own random latency, so packets can be reordered.
  */
 import type { SimulatedHost } from './simulated-host.ts'
 import type { SimulatedRandom } from './simulated-random.ts'
 
 export interface LinkHabits {
-  /** Latency of one direction; each packet draws its own between these two. */
+  /** Range of the one-way latency, sampled per packet. */
   readonly latencyMsMin: number
   readonly latencyMsMax: number
-  /** Shares of all datagrams, 0 to 1. For streams loss only causes delays. */
+  /** Probabilities per datagram, from 0 to 1. On streams, loss only causes delays. */
   readonly lossRate: number
   readonly duplicateRate: number
-  /** One bit of the datagram arrives wrong. */
+  /** Probability that one bit of a datagram is flipped. */
   readonly corruptRate: number
-  /** A firewall that allows only streams. */
+  /** Simulates a firewall that allows TCP but blocks UDP. */
   readonly areDatagramsBlocked: boolean
 }
 
@@ -47,7 +46,7 @@ export class SimulatedNetwork {
     this.habits = { ...LAN_HABITS, ...habits }
   }
 
-  /** The properties of all links without their own. */
+  /** Updates the default profile, used by all links without an override. */
   setHabits(changes: Partial<LinkHabits>): void {
     this.habits = { ...this.habits, ...changes }
   }
@@ -56,7 +55,7 @@ export class SimulatedNetwork {
     this.habitsOfLinks.set(linkKey(from, to), { ...this.habitsOf(from, to), ...changes })
   }
 
-  /** Removes the own properties of the link. */
+  /** Removes the link's override. */
   clearLinkHabits(from: SimulatedHost, to: SimulatedHost): void {
     this.habitsOfLinks.delete(linkKey(from, to))
   }
@@ -69,13 +68,13 @@ export class SimulatedNetwork {
     this.cuts.delete(linkKey(from, to))
   }
 
-  /** Replaces the former partition. Hosts in none of the sides are one more side together. */
+  /** Replaces any existing partition. Unlisted hosts form one additional side. */
   partition(sides: readonly (readonly SimulatedHost[])[]): void {
     this.sides.clear()
     for (const [at, side] of sides.entries()) for (const host of side) this.sides.set(host, at + 1)
   }
 
-  /** Ends all partitions and cuts; properties of links stay. */
+  /** Removes all partitions and cuts. Link profiles are unchanged. */
   heal(): void {
     this.sides.clear()
     this.cuts.clear()
@@ -95,7 +94,7 @@ export class SimulatedNetwork {
     return this.rng.between(habits.latencyMsMin, habits.latencyMsMax)
   }
 
-  /** How often a datagram will arrive: 0, 1 or 2 times. */
+  /** Returns how many copies of a datagram will arrive: 0, 1 or 2. */
   arrivalsCount(from: SimulatedHost, to: SimulatedHost, habits: LinkHabits): number {
     if (habits.areDatagramsBlocked || !this.isOpen(from, to)) {
       this.counters.blocked++
@@ -110,7 +109,7 @@ export class SimulatedNetwork {
     return 2
   }
 
-  /** A copy of the bytes as they will arrive. */
+  /** Returns a copy of the bytes, possibly corrupted in transit. */
   carry(bytes: Uint8Array, habits: LinkHabits): Uint8Array {
     const copy = Buffer.allocUnsafe(bytes.length)
     copy.set(bytes)
@@ -122,12 +121,12 @@ export class SimulatedNetwork {
     return copy
   }
 
-  /** A stream's bytes are sent again until they arrive, so loss only makes them late. */
+  /** Stream data is retransmitted until it arrives, so loss only adds latency. */
   streamLatencyMs(habits: LinkHabits): number {
     return this.latencyMs(habits) + lateMs(this.lossesCount(habits))
   }
 
-  /** How often in a row a part of a stream is lost if the link does not change. */
+  /** Samples how many times in a row a stream segment will be lost, assuming the link does not change. */
   lossesCount(habits: LinkHabits): number {
     let count = 0
     while (count < RETRANSMITS_COUNT_MAX && this.rng.chance(habits.lossRate)) count++
@@ -135,7 +134,7 @@ export class SimulatedNetwork {
   }
 }
 
-/** The delay of a part of a stream that was lost this often in a row. */
+/** Total delay of a segment after this many consecutive losses. */
 export function lateMs(lossesCount: number): number {
   return RETRANSMIT_MS * (2 ** lossesCount - 1)
 }

@@ -1,8 +1,8 @@
 /*
- * Simulated queue: future events, ordered by time, and at equal times by the order of scheduling.
+ * The simulation's event queue, ordered by time and then by insertion order.
  *
- * It is a heap with four children per node over typed arrays: half as deep as a binary one, and the keys of four
- * siblings are in one cache line. The events themselves do not move.
+ * It is a 4-ary heap over typed arrays: half as deep as a binary heap, with the keys of four siblings in one cache
+ * line. The event objects themselves never move.
  */
 const CAPACITY_FIRST = 1024
 

@@ -1,8 +1,8 @@
 /*
- * Simulated random: random numbers from a seed, with sfc32, which is fast and good enough for networks of thousands.
+ * Seeded PRNG for simulations. Uses sfc32, which is fast and good enough for networks of thousands of hosts.
  *
- * Every part of a simulation has its own stream of numbers, distinguished by a salt. So one more draw in one part
- * does not change the others, and one seed still gives one run.
+ * Each component of a simulation has its own stream, selected by a salt. An extra draw in one component therefore does
+ * not affect the others, and a seed still determines the whole run.
  */
 export class SimulatedRandom {
   private a: number
@@ -28,12 +28,12 @@ export class SimulatedRandom {
     return sum
   }
 
-  /** A number in 0 <= x < 1. */
+  /** Returns a number in [0, 1). */
   random(): number {
     return (this.bits() >>> 0) / 4294967296
   }
 
-  /** A whole number in 0 <= x < limit. */
+  /** Returns an integer in [0, limit). */
   below(limit: number): number {
     return Math.floor(this.random() * limit)
   }

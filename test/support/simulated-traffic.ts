@@ -1,8 +1,8 @@
 /*
- * Simulated traffic: timers, datagrams and streams of a simulation, as events in the queue.
+ * Implements simulated timers, datagrams and streams as queued events.
  *
- * When an event is due, it checks the present state - is the link open, does the process still run, is it paused - as
- * for real packets in flight.
+ * As with real packets in flight, delivery depends on the state at arrival time: whether the link is up, and whether
+ * the process is running or paused.
  */
 import type { Address } from '../../gossip/ports.ts'
 import type { Happening, SimulatedHost, SimulatedLife } from './simulated-host.ts'
@@ -10,9 +10,9 @@ import type { SimulatedNetwork } from './simulated-network.ts'
 import type { SimulatedQueue } from './simulated-queue.ts'
 
 export interface TrafficLimits {
-  /** A larger datagram is an error of its sender: it throws. */
+  /** Sending a larger datagram is a bug and throws. */
   readonly datagramBytesMax: number
-  /** How much the kernel keeps for a paused process; each datagram has an overhead in addition to its bytes. */
+  /** Kernel buffer sizes for a paused process. Each datagram is charged a fixed overhead on top of its payload. */
   readonly datagramBufferBytesMax: number
   readonly streamBufferBytesMax: number
   /** The timeout after which the sender of a stream gives up. */
@@ -27,10 +27,10 @@ export const TRAFFIC_LIMITS: TrafficLimits = {
   streamTimeoutMs: 10_000,
 }
 
-/** The memory that Linux counts for a small datagram in addition to its bytes. */
+/** Overhead that Linux charges to the socket buffer for a small datagram. */
 const DATAGRAM_OVERHEAD_BYTES = 768
 
-/** The parts of the world that events need. */
+/** The simulation state that events need. */
 export interface Stage {
   readonly nowMs: number
   readonly queue: SimulatedQueue<Happening>
@@ -93,7 +93,7 @@ export function sendStream(
   stage.queue.push(atMs, new StreamArrival(stage, sender, receiver, Buffer.from(bytes), stage.nowMs))
 }
 
-/** An event that a paused process finds when it is resumed. */
+/** Resumes a paused process and schedules the events buffered for it. */
 export function resume(stage: Stage, life: SimulatedLife): void {
   for (const held of life.resume()) stage.queue.push(stage.nowMs, new Resumed(life, held))
 }

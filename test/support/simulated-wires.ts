@@ -1,10 +1,10 @@
 /*
- * Simulated wires: connections between the hosts of a simulation, like TCP: data arrives in order, late rather than
- * never, and a broken connection stays half open until it is noticed.
+ * Simulates TCP connections between hosts. Data arrives in order, loss shows up as delay, and a broken connection stays
+ * half-open until one side notices.
  *
- * Each direction is a queue of parcels: the first one travels, and is sent again with growing delays while the link
- * is cut. Data for a frozen process waits in its kernel. The kernel of a killed process resets its connections; a
- * machine without power stays silent until it is back.
+ * Each direction is a queue of segments. The head of the queue is retransmitted with exponential backoff while the link
+ * is down. Data for a frozen process is buffered in its kernel. When a process is killed, its kernel resets its
+ * connections; a powered-off machine stays silent until it is back.
  */
 import type { AcceptWire, Address, Wire, WireEnd, WireEvents, Wires } from '../../src/transport/wires.ts'
 import type { Happening, SimulatedHost, SimulatedLife } from './simulated-host.ts'
@@ -22,7 +22,7 @@ export interface WireStage extends Stage {
   hostAt(address: Address): SimulatedHost | undefined
 }
 
-/** The port on which a process listens, and its handler. */
+/** A listening process and its accept handler. */
 interface Listener {
   readonly life: SimulatedLife
   readonly accept: AcceptWire
@@ -39,12 +39,12 @@ export class SimulatedWires {
     this.stage = stage
   }
 
-  /** `portName` distinguishes the ports of one host: for peers and for clients. */
+  /** `portName` distinguishes a host's peer port from its client port. */
   listen(life: SimulatedLife, portName: string, accept: AcceptWire): void {
     this.#listeners.set(`${life.host.address} ${portName}`, { life, accept })
   }
 
-  /** The connections of a process. `isPrivate`: its connections bypass the network, so that no fault affects them. */
+  /** Returns the dialer for a process. With `isPrivate`, its connections are immune to packet loss and partitions. */
   wiresOf(life: SimulatedLife, portName: string, isPrivate = false): Wires {
     return {
       dial: (address, events) => {
@@ -74,7 +74,7 @@ export class SimulatedWires {
     for (const end of this.#ends.get(life) ?? []) end.dropUnsent()
   }
 
-  /** A NAT router forgets the connections of this process to other nodes: neither end is told. */
+  /** Simulates a NAT dropping the mappings of this process's peer connections. Neither end is notified. */
   dropMappings(life: SimulatedLife): void {
     for (const end of this.#ends.get(life) ?? []) {
       if (end.isPrivate || end.other === undefined) continue
@@ -83,7 +83,7 @@ export class SimulatedWires {
     }
   }
 
-  /** A firewall resets the connections between two hosts. The second host is told only if `isMutual`. */
+  /** Simulates a firewall resetting the connections between two hosts. `to` is notified only if `isMutual`. */
   resetConnections(from: Address, to: Address, isMutual: boolean): void {
     const life = this.stage.hostAt(from)?.life
     for (const end of (life && this.#ends.get(life)) ?? []) {
@@ -194,7 +194,7 @@ class WireEnding implements Wire {
     if (this.other !== undefined) this.send(this.other.life.host, new End(this.other, how))
   }
 
-  /** After all data that was sent before. */
+  /** Queues a segment behind all previously sent data. */
   send(to: SimulatedHost, parcel: Parcel): void {
     const { stage } = this.wires
     const { network } = stage
@@ -205,7 +205,7 @@ class WireEnding implements Wire {
     if (this.#way.length === 1) this.#travel(to)
   }
 
-  /** Data has arrived here, and this process runs. */
+  /** Runs an incoming event, or buffers it while reading is paused. The process must be running. */
   receive(run: () => void): void {
     if (this.#isPaused || this.#held.length > 0) this.#held.push(run)
     else run()
@@ -215,7 +215,7 @@ class WireEnding implements Wire {
     if (!this.isEnded && !this.#isClosing) this.events!.onBytes(bytes)
   }
 
-  /** The other kernel has accepted the sent data. */
+  /** Called when the remote kernel has accepted the data. */
   onTaken(bytes: number): void {
     this.#wayBytes -= bytes
     if (!this.#isFull || this.#wayBytes > 0) return
@@ -242,7 +242,7 @@ class WireEnding implements Wire {
     if (this.isSilent) return
     const { stage } = this.wires
     const { network, nowMs } = stage
-    // A retransmission after the end of the loss arrives, however often it would have been lost.
+    // Once the link stops losing packets, the next retransmission succeeds, however many losses were sampled.
     if (this.#way[0]!.isLostUntil(nowMs, network.habitsOf(this.life.host, to))) return this.#travel(to)
     const isOpen = this.isPrivate || network.isOpen(this.life.host, to)
     if (!isOpen || this.wires.isDark(to) || !this.#way[0]!.arrive(stage.nowMs)) {
@@ -256,7 +256,7 @@ class WireEnding implements Wire {
   }
 }
 
-/** The way of a parcel through the network. It belongs to no process, so neither crash nor pause end it. */
+/** One delivery attempt for a segment. It belongs to no process, so crashes and pauses do not affect it. */
 class Journey implements Happening {
   readonly trace: number
   readonly #run: () => void
@@ -275,12 +275,15 @@ class Journey implements Happening {
   }
 }
 
-/** Data that arrives at an end; if its process is frozen, it waits in the kernel as an event of that process. */
+/**
+ * A unit of data sent to an endpoint. If the receiving process is frozen, it is buffered as one of that process's
+ * events.
+ */
 abstract class Parcel implements Happening {
   abstract readonly trace: number
   /** The time of arrival without loss. */
   firstMs = 0
-  /** How often it will be lost while there is any loss. */
+  /** Number of times the segment will be dropped if the link stays lossy. */
   lossesCount = 0
   #lostCount = 0
 
@@ -294,7 +297,7 @@ abstract class Parcel implements Happening {
     return this.dueMs > nowMs
   }
 
-  /** False: it could not be accepted and is sent again. */
+  /** Returns false if the segment was not accepted and must be retransmitted. */
   abstract arrive(nowMs: number): boolean
   abstract fire(): void
   abstract deliver(): void
@@ -320,7 +323,7 @@ class Dial extends Parcel {
     const from = this.#from
     const { stage } = this.#wires
     if (from.isEnded) return true
-    // The reply comes from the other kernel: a link that is open in one direction only opens no connection.
+    // The handshake needs the remote kernel's reply, so a one-way link cannot open a connection.
     const canAnswer = from.isPrivate || stage.network.isOpen(this.#to, from.life.host)
     if (!canAnswer) return false
     const listener = this.#wires.listenerAt(this.#to, this.#portName)

@@ -1,10 +1,10 @@
 /*
- * Simulated world: virtual time, seeded random numbers, hosts that crash, freeze and restart, and a network between
- * them.
+ * The deterministic discrete-event simulator: virtual time, seeded randomness, hosts that crash, freeze and restart,
+ * and the network between them.
  *
- * Hosts get their GossipPorts from here, so the code that runs over real UDP runs here unchanged, thousands of hosts
- * in one thread. One seed gives one run: `traceHash` is equal if all events were equal. Times are virtual
- * milliseconds since the start of the world.
+ * Hosts get their GossipPorts from here, so the code that runs over real UDP runs unchanged, with thousands of hosts in
+ * one thread. The seed determines the run, and runs with identical events have the same `traceHash`. Times are virtual
+ * milliseconds since the start of the simulation.
  *
  *   const world = new SimulatedWorld({ seed })
  *   const node = new Node(world.portsFor('10.0.0.1:7946'))
@@ -38,18 +38,18 @@ export type { LinkHabits } from './simulated-network.ts'
 
 export interface WorldOptions {
   readonly seed: number
-  /** Defaults are those of a quiet local network. */
+  /** Defaults to an idle LAN. */
   readonly links?: Partial<LinkHabits>
   readonly limits?: Partial<TrafficLimits>
   readonly wallStartMs?: number
-  /** The monotonic clock of each process, and with it its timers, runs too fast or too slow by this share. */
+  /** Each process's monotonic clock and timers run fast or slow by this fraction. */
   readonly clockRateSpread?: number | undefined
 }
 
 const WALL_START_MS = 1_750_000_000_000
-/** This many events at one instant mean an endless loop without progress of time. */
+/** More events than this at one instant indicate an infinite loop that never advances time. */
 const HAPPENINGS_AT_ONCE_MAX = 5_000_000
-/** Salts of the world's own random streams; those of hosts start at 0. */
+/** Salts of the simulator's own random streams. Host salts start at 0. */
 const NETWORK_SALT = -1
 const SCRIPT_SALT = -2
 const TRACE_PRIME = 0x01000193
@@ -59,7 +59,7 @@ export class SimulatedWorld implements Stage {
   readonly queue = new SimulatedQueue<Happening>()
   readonly network: SimulatedNetwork
   readonly limits: TrafficLimits
-  /** Random numbers for the script of the run, separate from those of network and hosts. */
+  /** Random stream for the test script, independent of those of the network and the hosts. */
   readonly rng: SimulatedRandom
   nowMs = 0
   happeningsCount = 0
@@ -68,7 +68,7 @@ export class SimulatedWorld implements Stage {
   private readonly wallStartMs: number
   private readonly clockRateSpread: number
   private readonly hosts = new Map<Address, SimulatedHost>()
-  /** The process that owns the timers of the script: it never ends. */
+  /** A pseudo-process that owns the test script's timers and never exits. */
   private readonly script: SimulatedLife
   private atOnceCount = 0
   private trace = 0x811c9dc5
@@ -85,14 +85,14 @@ export class SimulatedWorld implements Stage {
     this.script = new SimulatedLife(new SimulatedHost('script', SCRIPT_SALT), this.rng)
   }
 
-  /** Depends on the type, place, time and size of all events; unsigned 32 bits. */
+  /** Unsigned 32-bit hash of the type, host, time and size of all events so far. */
   get traceHash(): number {
     return this.trace >>> 0
   }
 
   /**
-   * The ports of the process at this address, which starts with this call if there is none. After the end of the
-   * process they do nothing: nothing is sent, and no timer runs.
+   * Returns the ports of the process at this address, starting one if necessary. Once the process has exited they are
+   * inert: nothing is sent and no timer fires.
    */
   portsFor(address: Address, options: { readonly skew?: ClockSkew } = {}): GossipPorts {
     const host = this.hostOf(address)
@@ -122,7 +122,7 @@ export class SimulatedWorld implements Stage {
     host.life = undefined
   }
 
-  /** Ends the process, if there is one, and starts the next one with what `begin` creates from its ports. */
+  /** Kills the current process, if any, and starts a new one with the handlers that `begin` returns. */
   restart(address: Address, begin: (ports: GossipPorts) => SimulatedHandlers): void {
     if (this.isUp(address)) this.crash(address)
     this.attach(address, begin(this.portsFor(address)))
@@ -136,18 +136,18 @@ export class SimulatedWorld implements Stage {
     return this.hosts.get(address)
   }
 
-  /** The process at this address, which starts with this call if there is none. */
+  /** Returns the process at this address, starting one if necessary. */
   lifeAt(address: Address): SimulatedLife {
     return this.lifeOf(this.hostOf(address))
   }
 
-  /** SIGSTOP: arrivals and timers wait, as far as the buffers allow. */
+  /** SIGSTOP: defers timers and buffers incoming data, up to the buffer limits. */
   pause(address: Address): void {
     const life = this.known(address).life
     if (life !== undefined) life.isPaused = true
   }
 
-  /** SIGCONT: first the timers that came due, then what arrived, in order. */
+  /** SIGCONT: fires overdue timers, then delivers buffered data in order. */
   resume(address: Address): void {
     const life = this.known(address).life
     if (life?.isPaused) resume(this, life)
@@ -157,7 +157,6 @@ export class SimulatedWorld implements Stage {
     return this.hosts.get(address)?.life?.isPaused === true
   }
 
-  /** The wall clock of the address jumps. */
   stepWallClock(address: Address, byMs: number): void {
     const host = this.known(address)
     host.setSkew(this.nowMs, { offsetMs: host.skewMs(this.nowMs) + byMs })
@@ -167,17 +166,17 @@ export class SimulatedWorld implements Stage {
     this.known(address).setSkew(this.nowMs, skew)
   }
 
-  /** The properties of all links without their own. */
+  /** Updates the default profile, used by all links without an override. */
   setLinks(changes: Partial<LinkHabits>): void {
     this.network.setHabits(changes)
   }
 
-  /** The properties of one direction. */
+  /** Overrides the profile of one direction of a link. */
   setLink(from: Address, to: Address, changes: Partial<LinkHabits>): void {
     this.network.setLinkHabits(this.hostOf(from), this.hostOf(to), changes)
   }
 
-  /** Removes the own properties of the direction. */
+  /** Removes the override set by `setLink`. */
   clearLink(from: Address, to: Address): void {
     this.network.clearLinkHabits(this.hostOf(from), this.hostOf(to))
   }
@@ -191,14 +190,12 @@ export class SimulatedWorld implements Stage {
     this.network.mend(this.hostOf(from), this.hostOf(to))
   }
 
-  /**
-   * Isolates the sides from each other; addresses in none of them form one more side. Replaces the former partition.
-   */
+  /** Isolates the sides from each other, replacing any existing partition. Unlisted addresses form one additional side. */
   partition(...sides: readonly (readonly Address[])[]): void {
     this.network.partition(sides.map((side) => side.map((address) => this.hostOf(address))))
   }
 
-  /** Ends partition and cuts. */
+  /** Removes all partitions and cuts. */
   heal(): void {
     this.network.heal()
   }
@@ -207,7 +204,7 @@ export class SimulatedWorld implements Stage {
     return this.known(address).counters
   }
 
-  /** Schedules a step of the script. */
+  /** Schedules a callback of the test script at an absolute time. */
   at(timeMs: number, run: () => void): void {
     setTimer(this, this.script, timeMs - this.nowMs, run)
   }
@@ -230,7 +227,7 @@ export class SimulatedWorld implements Stage {
     return true
   }
 
-  /** Runs all events until this time, which is the present time afterwards. */
+  /** Runs all events up to `untilMs` and advances the clock to it. */
   run(untilMs: number): void {
     while (this.queue.nextMs <= untilMs) this.step()
     if (untilMs > this.nowMs) {
@@ -244,8 +241,8 @@ export class SimulatedWorld implements Stage {
   }
 
   /**
-   * Runs until the condition is true, for at most `limitMs` of virtual time; returns whether it is. It is checked
-   * every `everyMs`, because a check after each event would cost more than the events.
+   * Runs until the predicate holds, for at most `limitMs` of virtual time, and returns whether it does. Polls every
+   * `everyMs`, because checking after each event would cost more than the events themselves.
    */
   runUntil(predicate: () => boolean, limitMs: number, everyMs = 10): boolean {
     const endMs = this.nowMs + limitMs

@@ -1,4 +1,7 @@
-/* Three persistent nodes as in compose.yaml: `maxmemory 128mb`, and killed above 512 MB resident. */
+/*
+ * A memory-constrained mesh like that of compose.yaml: three persistent nodes with `maxmemory 128mb`, killed above 512
+ * MB RSS.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -49,7 +52,7 @@ export class SmallMesh {
     return small
   }
 
-  /** Sends the requests through a replica of the key `k` as one pipeline, and returns the last reply. No node may die of them. */
+  /** Pipelines the requests through a replica of key `k` and returns the last reply. Asserts that all nodes survive. */
   async send(name: string, requests: Iterable<readonly string[]>): Promise<Reply> {
     if (this.#client?.isClosed !== false) this.#client = await (await this.mesh.byRank())[1]!.connect()
     const encoded = [...requests].map((request) => encodeRequest(request))
@@ -59,7 +62,10 @@ export class SmallMesh {
     return replies[encoded.length - 1] ?? { type: 'closed', value: 'closed' }
   }
 
-  /** The same on a new connection, for requests and replies so long that parsing them would take most of the time of a test. */
+  /**
+   * Like `send`, but on a new connection and without parsing replies, for payloads so large that parsing would dominate
+   * the test.
+   */
   async sendUnparsed(name: string, requests: Iterable<readonly string[]>): Promise<UnparsedReplies> {
     this.#replica ??= (await this.mesh.byRank())[1]!
     const socket = net.connect(this.#replica.port, '127.0.0.1')

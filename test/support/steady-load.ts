@@ -1,6 +1,6 @@
 /*
- * Steady load: a fixed number of operations per second on real nodes, while a test changes something. Each connection writes its
- * own keys and reads them back, so every reply is known in advance.
+ * Generates constant-rate background load on real nodes while a test changes the mesh. Each connection writes its own
+ * keys and reads them back, so every reply is known in advance.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { show } from './reply.ts'
@@ -11,13 +11,13 @@ const KEYS_EACH = 500
 
 export class SteadyLoad {
   doneCount = 0
-  /** Replies that were not the expected ones, and lost connections. */
+  /** Unexpected replies and connection errors. */
   readonly failures: string[] = []
   readonly #startMs = performance.now()
   readonly #runs: Promise<void>[]
   #isStopped = false
 
-  /** The connections are ready for commands: the caller has chosen their transport, and has logged in. */
+  /** The clients must already be connected and authenticated. */
   constructor(clients: readonly RespSocket[], perSecond = 5000) {
     this.#runs = clients.map((client, at) =>
       this.#run(client, `load:${at}`, perSecond / clients.length).catch(
@@ -26,7 +26,7 @@ export class SteadyLoad {
     )
   }
 
-  /** Waits for the last replies. */
+  /** Stops the load, waits for outstanding replies and returns the totals. */
   async stop(): Promise<{ doneCount: number; perSecond: number; failures: string[] }> {
     this.#isStopped = true
     await Promise.all(this.#runs)
@@ -40,7 +40,7 @@ export class SteadyLoad {
 
   async #run(client: RespSocket, prefix: string, perSecond: number): Promise<void> {
     for (let pairs = 0; !this.#isStopped; await sleep(BATCH_MS)) {
-      // A late batch is longer, so the rate holds.
+      // A delayed batch is larger, to maintain the rate.
       const duePairs = Math.ceil(((performance.now() - this.#startMs) * perSecond) / 2000)
       const expected: string[] = []
       for (; pairs < duePairs; pairs++) {

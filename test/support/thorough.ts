@@ -1,5 +1,5 @@
 /*
- * A test with many random cases has two sizes: the usual one, and one for `--thorough`.
+ * Selects the size of a randomized test: the default, or a larger one under `--thorough`.
  */
 export function sized(quick: number, thorough: number): number {
   return process.env.THOROUGH ? thorough : quick

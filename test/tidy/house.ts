@@ -1,5 +1,5 @@
 /**
- * House [Table]: the structure rules of the repository as data: allowed imports, adapters, size limits and allowed files.
+ * House: the structure rules of the repository as data: allowed imports, adapters, size limits and allowed files.
  *
  * Each rule is a row, and each exception is a row with its reason. Change the rules only in this file.
  */

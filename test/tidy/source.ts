@@ -1,5 +1,5 @@
 /**
- * Source [Rule]: lists and reads source files, and finds their imports, their functions, and their code without comments and
+ * Source: lists and reads source files, and finds their imports, their functions, and their code without comments and
  * strings.
  *
  * No parser is needed. The formatter gives the first and the last line of a function the same indentation, which shows the length

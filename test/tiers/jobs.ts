@@ -10,12 +10,12 @@ import { LONGEST_FIRST, ROWS, type Row, TIERS, type TierName } from './table.ts'
 
 export interface Job {
   readonly name: string
-  /** Names the files of the job in the folder of its tier. */
+  /** Base name of the job's files in the tier's output directory. */
   readonly id: string
   /** The arguments of `node`. */
   readonly argv: readonly string[]
   readonly repeat: string
-  /** A part is a program of its own, and counts as one test. */
+  /** True for a standalone script, which counts as one test. */
   readonly isPart: boolean
   readonly hasOwnNetwork?: boolean
   readonly bundle?: { readonly files: readonly string[]; readonly slotCount: number }
@@ -34,12 +34,12 @@ export interface Report extends Totals {
   readonly skips: readonly string[]
 }
 
-/** Such a hook would apply to the tests of all files in the process. */
+/** Matches top-level hooks, which would apply to the tests of every file sharing the process. */
 const FILE_HOOK = /^(?:test\.)?(?:before|after)(?:Each)?\(/m
 const REPORTER = '--test-reporter=spec'
 /**
- * A node loads the Lua engine with `require`, from its source. All cores run tests, so threads of the garbage collector would
- * only add work; a large young generation makes it run less often.
+ * tsx/cjs is needed because a node `require`s the Lua engine from source. All cores are running tests, so GC threads
+ * would only add overhead; a large young generation makes collections less frequent.
  */
 const BUNDLE_FLAGS =
   '--require tsx/cjs --enable-source-maps --single-threaded-gc --min-semi-space-size=64'.split(' ')
@@ -49,7 +49,7 @@ export function testFiles(): string[] {
   return filesBelow('test', '.test.ts').filter((file) => !file.startsWith('test/embedding/consumer/'))
 }
 
-/** The rows that name the file, or else those that name its folder. A correct table gives exactly one. */
+/** Returns the groups that list the file, or else those that list its directory. A valid table yields exactly one. */
 export function rowsOf(file: string): Row[] {
   const naming = (name: string): Row[] => ROWS.filter(({ paths }) => paths.includes(name))
   return naming(file).length > 0 ? naming(file) : naming(`${path.posix.dirname(file)}/`)
@@ -80,7 +80,7 @@ function fileJobs(files: readonly string[], folder: string): Job[] {
     .sort((a, b) => rankOf(a) - rankOf(b))
 }
 
-/** The selected jobs of a tier, or the text of an error. An empty selection means all. */
+/** Returns the selected jobs of a tier, or an error message. An empty selection means all jobs. */
 export function jobsOf(tier: TierName, selection: readonly string[], folder: string): Job[] | string {
   const all = testFiles()
   const unplaced = all.find((file) => rowsOf(file).length !== 1)
@@ -122,7 +122,10 @@ export async function compile(jobs: readonly Job[], folder: string): Promise<voi
   await Promise.all([...entries].map(([slotCount, files]) => bundleSources(files, folder, slotCount)))
 }
 
-/** `output` of a test file is that of the spec reporter of Node.js. `exitError` is set if the process has failed. */
+/**
+ * Parses a job's output, which for test files comes from Node's spec reporter. `exitError` is set if the process
+ * failed.
+ */
 export function reportOf(job: Pick<Job, 'isPart'>, output: string, exitError: string | undefined): Report {
   const lines = output.trimEnd().split('\n')
   const count = (name: string): number =>

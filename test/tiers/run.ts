@@ -1,10 +1,9 @@
 /*
- * Runs one tier of table.ts: `npm test`, `npm run test:system`, `npm run test:seeds` and `npm run test:long`.
+ * Runs one tier of table.ts: `npm test`, `npm run test:system`, `npm run test:seeds` or `npm run test:long`.
  *
- * Arguments select a part of the tier. `test/store` selects the test files whose path begins so; a word is the name of a part.
- * `--thorough` gives random tests, KPIs and soak tests their full size, and simulations more hash slots.
- * The whole output of each job stays in dist/tests/TIER. Failures are printed again at the end, because CI may keep only the
- * last lines.
+ * Arguments select a subset, either by path prefix (`test/store`) or by script name. `--thorough` runs randomized
+ * tests, KPIs and soak tests at full size, and simulations with more hash slots. Each job's full output is kept in
+ * dist/tests/TIER. Failures are printed again at the end, because CI may keep only the tail of the log.
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs'
@@ -39,7 +38,7 @@ function commandOf({ argv, hasOwnNetwork }: Job): [command: string, argv: readon
   return isIsolated ? ['unshare', [...UNSHARE_NETWORK, process.execPath, ...argv]] : [process.execPath, argv]
 }
 
-/** Resolves with the reason if the process fails. The output goes to a file: a pipe stays open while an orphan lives. */
+/** Resolves with the failure reason, if any. Output goes to a file, because an orphaned child would keep a pipe open. */
 function execute(job: Job, logFile: string): Promise<string | undefined> {
   const log = openSync(logFile, 'w')
   const child = spawn(...commandOf(job), {
@@ -90,14 +89,14 @@ if (typeof jobs === 'string') {
 }
 rmSync(folder, { recursive: true, force: true })
 mkdirSync(folder, { recursive: true })
-// `npm start` compiles the program if a source has changed. So tests never start an outdated bundle.
+// `npm start` rebuilds if any source has changed, so tests never run a stale bundle.
 execFileSync(process.execPath, ['src/packaging/start.mjs', '--version'], { stdio: 'inherit' })
 await compile(jobs, folder)
 await runInLanes(
   jobs.filter(({ isPart }) => !isPart),
   Number(process.env.LANES ?? Math.ceil(availableParallelism() * tier.lanesPerCore)),
 )
-// A part uses all cores, or measures the machine.
+// Scripts run one at a time, because they use all cores or measure performance.
 await runInLanes(
   jobs.filter(({ isPart }) => isPart),
   1,

@@ -1,5 +1,5 @@
 /*
- * The tiers of tests, and the tier of every test file. CONTRIBUTING.md says when each tier runs.
+ * Defines the test tiers and assigns every test file to one. CONTRIBUTING.md explains when each tier runs.
  */
 import { createHash } from 'node:crypto'
 import { availableParallelism } from 'node:os'
@@ -9,14 +9,14 @@ import { filesBelow, readText } from '../tidy/source.ts'
 
 export type TierName = 'quick' | 'system' | 'seeds' | 'long'
 
-/** Programs by name: the arguments of `node --import tsx`. */
+/** Maps a script name to its arguments for `node --import tsx`. */
 type Parts = Readonly<Record<string, readonly string[]>>
 
 interface Tier {
   readonly command: string
-  /** Above 1 where tests wait for other processes much of the time. */
+  /** Concurrent jobs per core. Above 1 for tiers whose tests mostly wait for other processes. */
   readonly lanesPerCore: number
-  /** A job that hangs is killed after this time, so that its output is seen. */
+  /** A hung job is killed after this long, so that its output gets printed. */
   readonly jobMinutesMax: number
   parts(): Parts
 }
@@ -24,18 +24,19 @@ interface Tier {
 export interface Row {
   readonly tier: TierName
   /**
-   * `folder`: the files of a folder share one bundle and one process. `file`: each file has a bundle and a process.
-   * `tsx`: each file runs from its source, which it must if it imports files whose names it computes.
+   * - `folder`: all files in a directory share one bundle and one process.
+   * - `file`: each file gets its own bundle and process.
+   * - `tsx`: each file runs from source, which is required if it has computed imports.
    */
   readonly mode: 'folder' | 'file' | 'tsx'
   readonly slotCount?: number
-  /** The process runs in a network namespace of its own, if this user may create one. */
+  /** Run in a separate network namespace, if the user is allowed to create one. */
   readonly hasOwnNetwork?: true
-  /** Folders and files. The row of a file wins over the row of its folder. */
+  /** Directories and files. An entry for a file overrides the entry for its directory. */
   readonly paths: readonly string[]
 }
 
-/** Most of a simulated run is work for each hash slot, empty or not. With fewer slots it takes half the time. */
+/** Most simulation work is per hash slot, even for empty slots. Using fewer halves the run time. */
 const FEW_SLOTS = 1024
 const FEWEST_SLOTS = 256
 
@@ -54,10 +55,10 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['power', 'power', 8, 200],
 ]
 
-/** The targets of these rows are speeds and slopes at their full size. A quick run cannot judge them. */
+/** These KPIs target speeds and slopes at full size, so a quick run cannot evaluate them. */
 const FULL_SIZE_KPIS = 'collapses,hand-off-speed,repair-clean,soak'
 
-/** The same sources get the same seeds, so a failure of CI can be repeated. Every change of the product gets new seeds. */
+/** Derives a seed from the sources, so that CI failures are reproducible while every code change gets new seeds. */
 function seedOfSources(): number {
   const hash = createHash('sha256')
   for (const folder of ['src', 'gossip', 'resp'])
@@ -86,7 +87,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
     jobMinutesMax: 15,
     parts: () => simulations(seedOfSources(), false),
   },
-  // It must fit into an hour, so that it runs before a change to replication lands. `--thorough` takes some hours.
+  // Must finish within an hour, so that it can run before a replication change lands. `--thorough` takes several hours.
   long: {
     command: 'npm run test:long',
     lanesPerCore: 1,
@@ -168,10 +169,10 @@ export const ROWS: readonly Row[] = [
       'test/lua/random-scripts.test.ts',
     ],
   },
-  // Tests of namespaces add addresses to this machine. Chromium then aborts its requests with ERR_NETWORK_CHANGED.
+  // The namespace tests add addresses to this machine, which makes Chromium abort requests with ERR_NETWORK_CHANGED.
   { tier: 'system', mode: 'file', hasOwnNetwork: true, paths: ['test/page/'] },
   { tier: 'system', mode: 'tsx', paths: ['test/kpi/', 'test/conformance/coverage.test.ts'] },
-  // Tests that are too slow for `npm test`. With fewer slots, one scene of owner-changes would pass without its fix.
+  // Too slow for `npm test`. With fewer slots, one scenario in owner-changes would pass even without its fix.
   {
     tier: 'system',
     mode: 'file',
@@ -234,13 +235,13 @@ export const ROWS: readonly Row[] = [
   },
   // It starts a mesh 1,500 times.
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-bytes.test.ts'] },
-  // Fixed seeds of simulations for which CI runs new seeds.
+  // Fixed-seed runs of simulations that CI already covers with new seeds.
   {
     tier: 'long',
     mode: 'file',
     paths: ['test/simulation/changes.test.ts', 'test/simulation/scenarios.test.ts'],
   },
-  // Splits and absences of minutes.
+  // Partitions and outages that last minutes.
   {
     tier: 'long',
     mode: 'file',
@@ -253,7 +254,7 @@ export const ROWS: readonly Row[] = [
       'test/simulation/strategies.test.ts',
     ],
   },
-  // Real meshes under load for a long time. CI has the same faults in the simulator, and in shorter tests of real meshes.
+  // Long load tests on real meshes. CI covers the same faults in the simulator and in shorter real-mesh tests.
   {
     tier: 'long',
     mode: 'file',
@@ -274,7 +275,7 @@ export const ROWS: readonly Row[] = [
   },
 ]
 
-/** These jobs start first and in this sequence, so that no long job runs alone at the end. */
+/** These jobs start first, in this order, so that no long job is left running alone at the end. */
 export const LONGEST_FIRST: readonly string[] = [
   'test/replication/',
   'test/simulation/',

@@ -1,5 +1,5 @@
 /*
- * No test is lost between the tiers, and the runner cannot call a failure a success.
+ * Checks that every test belongs to a tier, and that the runner cannot report a failure as a success.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -34,7 +34,7 @@ test('no file of npm test needs redis-server', () => {
   )
 })
 
-test('a selection that matches nothing is an error that names the cure', () => {
+test('a selection that matches nothing is an error that suggests a fix', () => {
   assert.match(String(jobsOf('quick', ['test/conformance'], 'unused')), /npm run test:system -- /)
   assert.match(String(jobsOf('long', ['nothing'], 'unused')), /Choose from: .*kpi/)
 })

@@ -1,4 +1,7 @@
-/* Spans in a simulated mesh: background work, timeouts, limits, and peers that do not trace or send nonsense. */
+/*
+ * Tests spans in a simulated mesh: background work, timeouts, limits, and peers that do not trace or send malformed
+ * contexts.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Log } from '../../src/log/log.ts'
@@ -24,7 +27,7 @@ function calmMesh(directivesOf: (number: number) => Record<string, string> = () 
   return mesh
 }
 
-/** Runs until the mesh is calm and every span has ended. */
+/** Runs until the mesh is stable and every span has ended. */
 function settle(mesh: DataMesh): void {
   mesh.world.runFor(3000)
   assert.ok(mesh.world.runUntil(() => recorded.open.size === 0 && mesh.isCalm, 60_000, 250))
@@ -164,7 +167,7 @@ test('a peer without tracing is sent no context', () => {
   assert.equal(mesh.up[1]!.mesh.pool.context.counters.unknownVerbs, 0)
 })
 
-test('a malformed context from a peer costs only its span', () => {
+test('a malformed context from a peer loses only its span', () => {
   const mesh = calmMesh(() => SPREAD)
   const link = mesh.up[0]!.mesh.pool.to(mesh.up[1]!.mesh.settings.id)!
   const sendFrame = link.send.bind(link)
@@ -185,7 +188,7 @@ test('a malformed context from a peer costs only its span', () => {
   assert.ok(link.isUp)
 })
 
-test('under load with a split and a pause every span ends, and the same seed gives the same run', () => {
+test('under load with a partition and a pause, every span ends and the same seed reproduces the run', () => {
   const run = (): Operation[] => {
     const mesh = calmMesh()
     const { addresses, wires, world } = mesh

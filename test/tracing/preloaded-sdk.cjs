@@ -1,4 +1,6 @@
-/* Preloaded SDK: what an operator loads before a node. Its batches never leave by themselves, and it prints their spans. */
+/*
+ * An OpenTelemetry SDK, preloaded as an operator would. It exports only when flushed, and prints the span names.
+ */
 const { writeSync } = require('node:fs')
 
 if (process.env.WITH_SDK === 'yes') {

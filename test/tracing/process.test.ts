@@ -1,4 +1,7 @@
-/* Tracing in `hypercache start`: the SDK is loaded before the node, and without tracing not even the API is. */
+/*
+ * Tests tracing in `hypercache start`: the SDK is loaded before the node, and with tracing off not even the API is
+ * loaded.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -44,7 +47,7 @@ test('a node exports its last spans before it exits', async () => {
   assert.doesNotMatch(output, /no OpenTelemetry SDK/)
 })
 
-test('with tracing on and no SDK, a node says so and serves', async () => {
+test('with tracing on and no SDK, a node logs this and still serves', async () => {
   assert.match(await outputOf('yes', 'no'), /no OpenTelemetry SDK.*API loaded: true/s)
 })
 
@@ -52,6 +55,6 @@ test('with tracing off, OpenTelemetry is not loaded', async () => {
   assert.match(await outputOf('no', 'no'), /API loaded: false/)
 })
 
-test('the page shows the start file of the examples', () => {
+test('the documentation shows the startup file from the examples', () => {
   assert.ok(readText('docs/run/tracing.md').includes(readText('examples/monitoring/tracing.mjs')))
 })

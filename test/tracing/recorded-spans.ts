@@ -1,4 +1,6 @@
-/* Recorded spans: registers the official SDK as a host program does, and shows the spans that it has got. */
+/*
+ * Registers the OpenTelemetry SDK as a host application would, and records the spans it receives.
+ */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { context, trace } from '@opentelemetry/api'
@@ -26,7 +28,7 @@ context.setGlobalContextManager(new AsyncLocalStorageContextManager())
 
 const CLIENT_SPAN = 'b7ad6b7169203331'
 
-/** The trace of a client. */
+/** A trace started by a client. */
 export class Trace {
   readonly id = randomBytes(16).toString('hex')
   readonly traceparent = `00-${this.id}-${CLIENT_SPAN}-01`

@@ -1,4 +1,7 @@
-/* Spans and log lines of requests at embedded nodes on real sockets, as the provider of the host program gets them. */
+/*
+ * Tests request spans and log lines of embedded nodes on real sockets, as received by the host application's tracer
+ * provider.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { Agent, request } from 'node:http'
@@ -87,7 +90,7 @@ test('a SET at its primary ends after a replica has applied it, and a GET has no
   assert.equal(trace.spans[0]!.name, 'ReplicaApply')
 })
 
-test('the traceparent header holds for its HTTP request, and not for the next one on that connection', async (context) => {
+test('the traceparent header applies only to its own HTTP request, not the next one on the connection', async (context) => {
   const [client] = await connect(context)
   const key = await keyAt(client, 'node-2')
   const agent = new Agent({ keepAlive: true, maxSockets: 1 })
@@ -266,7 +269,7 @@ test('a span processor that throws does not disturb a write', async (context) =>
   assert.ok(lines.some((line) => line.includes('"what":"tracing"')))
 })
 
-test('a trace goes on from a node without data to the primary and the replicas', async (context) => {
+test('a trace propagates from an edge node to the primary and the replicas', async (context) => {
   const [client, trace] = await connect(context, await mesh.add({ id: 'edge', virtualNodes: 0 }))
   await client.call('SET', await keyAt(client, 'node-2'), 'v')
   assert.deepEqual(await trace.finishedTree(), ['Set edge', '  Forward edge', ...FORWARDED_WRITE.slice(1)])

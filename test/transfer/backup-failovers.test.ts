@@ -53,7 +53,7 @@ for (const isPersistent of [false, true]) {
       const command = launch('export', entry, file)
       const isKilled = round % 3 === 2 && (await killDuring(command, primary))
       const isComplete = (await command.exited) === 0
-      // Only the loss of the node that it is connected to may end an export for good.
+      // An export may fail permanently only if the node it is connected to is lost.
       assert.ok(isComplete || (isKilled && entry === primary), command.stderr)
       if (isComplete) await bank.assertExact(file, acknowledgedCount)
       else assertNoFile(file)

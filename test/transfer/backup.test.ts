@@ -1,4 +1,7 @@
-/* A backup is a point in time: `hypercache export` and `redis-cli --rdb` under load, with the default placement. */
+/*
+ * Tests that backups are point-in-time snapshots: `hypercache export` and `redis-cli --rdb` under load, with the
+ * default placement.
+ */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
@@ -64,7 +67,7 @@ test('an export needs a user who may run SYNC', async (t) => {
   await outputOf(exportAsBackup())
 })
 
-/** A proxy for the replica that cuts so many connections in the middle of the file. */
+/** A proxy for the replica that drops `cutCount` connections in the middle of the file. */
 async function cuttingProxy(cleanup: Cleanup, cutCount: number): Promise<AddressInfo> {
   const proxy = createServer((client) => {
     const node = connect(replica!.port, '127.0.0.1')

@@ -1,4 +1,7 @@
-/* Values between real servers and a mesh, through a node that is not the primary: DUMP, RESTORE, MIGRATE and redis-cli --rdb. */
+/*
+ * Tests moving values between real servers and a mesh through a non-primary node: DUMP, RESTORE, MIGRATE and redis-cli
+ * --rdb.
+ */
 import assert from 'node:assert/strict'
 import test, { after, beforeEach } from 'node:test'
 import { ReplyError } from '../../resp/index.ts'
@@ -31,7 +34,7 @@ for (const kind of KINDS) {
   }, async (t) => {
     const [source, back] = [await startReal(t, kind), await startReal(t, kind)]
     await sendAll(source.client, oddKeys(kind !== 'redis-7'))
-    // A DUMP cannot know who will read it, and has the form of Redis for the expiry of fields.
+    // DUMP cannot know which server will read its payload, so it uses the Redis format for field expiries.
     if (kind === 'valkey-9') await source.client.call('DEL', 'large hash')
     const keys = (await source.client.call('KEYS', '*')) as Buffer[]
     await sendAll(source.client, [
@@ -65,7 +68,7 @@ for (const kind of KINDS) {
   })
 }
 
-test('an entry that a consumer of Redis 8.8 has given back stays pending', {
+test('an entry released by a Redis 8.8 consumer stays pending', {
   skip: !hasServer('redis-8'),
 }, async (t) => {
   const { client } = await startReal(t, 'redis-8')
@@ -85,7 +88,7 @@ test('an entry that a consumer of Redis 8.8 has given back stays pending', {
 })
 
 test(
-  'MIGRATE logs in, keeps a key that the target refuses, and goes on with the others',
+  'MIGRATE authenticates, keeps a key that the target refuses, and continues with the others',
   OPTIONS,
   async (t) => {
     const { client, port } = await startReal(t, 'redis-7')

@@ -1,5 +1,6 @@
 /*
- * Exports of real processes while clients move money with MULTI and jobs with LMOVE. redis-server loads each file and audits it.
+ * Checks exports taken from real nodes while clients move money with MULTI and jobs with LMOVE. Each file is loaded
+ * into redis-server and audited there.
  */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync } from 'node:fs'
@@ -23,7 +24,7 @@ export class BusyBank {
     this.#cleanup = cleanup
   }
 
-  /** `otherKeyCount` more keys make an export take a while. One client writes through each node, until the test ends. */
+  /** Starts one writer per node, running until the test ends. `otherKeyCount` filler keys make exports take longer. */
   static async open(
     cleanup: Cleanup,
     nodes: readonly { port: number }[],
@@ -51,7 +52,7 @@ export class BusyBank {
     while (!isOver) {
       const amount = random.between(1, 9)
       const transfer = client.multi().decrby(pick(ACCOUNTS), amount).incrby(pick(ACCOUNTS), amount)
-      // A request may fail during a failover. The sum and the jobs are the same whether it has run or not.
+      // A request may fail during a failover. The invariants hold whether or not it was applied.
       if (
         await transfer
           .incr('transfers')
@@ -63,7 +64,7 @@ export class BusyBank {
     }
   }
 
-  /** `acknowledgedCount`: its value before the export began. */
+  /** Audits an export. `acknowledgedCount` is the number of transfers acknowledged before the export began. */
   async assertExact(file: string, acknowledgedCount: number): Promise<void> {
     assert.ok(existsSync(file))
     const { client, server } = await startReal(this.#cleanup, 'redis-7', [], file)

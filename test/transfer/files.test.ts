@@ -33,7 +33,7 @@ after(() => mesh.kill())
 beforeEach(() => ours.call('FLUSHALL'))
 
 for (const kind of KINDS) {
-  test(`the file of ${kind} goes into a spread mesh and back`, { skip: !hasServer(kind) }, async (t) => {
+  test(`a ${kind} file round-trips through a sharded mesh`, { skip: !hasServer(kind) }, async (t) => {
     const source = await startReal(t, kind)
     await addMixedKeys(source.client, 3000)
     const library = "#!lua name=l\nredis.register_function('f', function() return 7 end)"
@@ -61,7 +61,7 @@ test('a file with the ziplists of Redis 5 and 6 is read as Redis 7 reads it', OP
   await assertSameKeys(await startReal(t, 'redis-7', [], file), await exportTo(t, node, 'redis-7'))
 })
 
-test('large collections go in pieces, with their expiries', { skip: !hasServer('redis-8') }, async (t) => {
+test('large collections are transferred in chunks, with their expiries', { skip: !hasServer('redis-8') }, async (t) => {
   const source = await startReal(t, 'redis-8', ['--rdbcompression', 'no'])
   const words = Array.from({ length: 20_000 }, (_, i) => String(i).padEnd(220, '.'))
   await sendAll(source.client, [
@@ -78,7 +78,7 @@ test('large collections go in pieces, with their expiries', { skip: !hasServer('
   await assertSameKeys(source, await exportTo(t, node, 'redis-8'))
 })
 
-test('the export says which server can load it, and the mesh reads it again', async (t) => {
+test('the export reports which server can load it, and the mesh can reimport it', async (t) => {
   const file = scratchFile(t)
   await sendAll(ours, [
     ['JSON.SET', 'j', '$', '{"a":[1,2.5]}'],
@@ -141,7 +141,7 @@ test('keys that the mesh cannot hold stop the import, unless --skip is given', {
   assert.equal(await textOf(ours, 'KEYS *'), 'k')
 })
 
-test('a value that only RESTORE refuses is named, and the keys around it are stored', async (t) => {
+test('a value that only RESTORE refuses is reported, and the keys around it are stored', async (t) => {
   const [file, writer] = [scratchFile(t), new RdbFileWriter(false)]
   // The sorted set has its member twice.
   const values = { before: '\x00\x03$\r\n', twice: '\x03\x02\x01a\x011\x01a\x012', after: '\x01\x01\x01a' }

@@ -82,7 +82,7 @@ test(
   },
 )
 
-test('RESTORE takes the dump of the longest string, but SET takes no longer string', OPTIONS, async (t) => {
+test('RESTORE accepts the dump of the longest string, but SET refuses a longer string', OPTIONS, async (t) => {
   const small = await SmallMesh.start(t, 'auto')
   const [primary, replica] = await small.mesh.byRank()
   const [direct, forwarded] = [await clientOf(t, primary!), await clientOf(t, replica!)]

@@ -1,4 +1,7 @@
-/* `hypercache import redis://...`: the source works meanwhile, breaks, fails over or restarts, and so may the mesh. */
+/*
+ * Tests `hypercache import redis://...` while the source serves traffic, disconnects, fails over or restarts, and while
+ * the mesh has faults of its own.
+ */
 
 import assert from 'node:assert/strict'
 import net from 'node:net'
@@ -37,7 +40,7 @@ const IN_STEP = /Press Enter/
 after(() => mesh.kill())
 beforeEach(() => ours.pipeline([['CONFIG', 'SET', 'import-until', 0], ['FLUSHALL']]))
 
-/** Writes that must not run twice, until the source is paused or the test ends. */
+/** Sends non-idempotent writes until the source is paused or the test ends. */
 function keepWriting(client: Client): void {
   const lines = [
     'INCR n',
@@ -90,7 +93,7 @@ function until(client: Client, line: string, pattern: RegExp): Promise<void> {
 }
 
 for (const kind of KINDS) {
-  test(`the mesh follows a working ${kind} across a break, until the switch`, {
+  test(`the mesh replicates from a live ${kind} across a disconnect, until cutover`, {
     skip: !hasServer(kind),
   }, async (t) => {
     const source = await startReal(t, kind, ['--repl-diskless-sync', kind === 'valkey-9' ? 'no' : 'yes'])
@@ -104,7 +107,7 @@ for (const kind of KINDS) {
 }
 
 test(
-  'the keys of a write that the mesh refuses, and all that come from them, are copied at the switch',
+  'the keys of a write that the mesh refuses, and all keys derived from them, are copied at cutover',
   OPTIONS,
   async (t) => {
     const source = await startReal(t, 'redis-7')
@@ -128,7 +131,7 @@ test(
 )
 
 test(
-  'keys keep their true expiry, but end only when the source says so, or when the importer has died',
+  'keys keep their real expiry, but expire only when the source expires them or the importer has died',
   OPTIONS,
   async (t) => {
     const source = await startReal(t, 'redis-7')
@@ -147,7 +150,7 @@ test(
   },
 )
 
-test('an abort ends the suspension, and says that the mesh is incomplete', OPTIONS, async (t) => {
+test('an abort ends the suspension and reports that the mesh is incomplete', OPTIONS, async (t) => {
   const command = await follow(t, await startReal(t, 'redis-7'))
   command.signal('SIGINT')
   assert.match(await outputOf(command, 1), /was stopped. The mesh may hold a part of the data/)
@@ -173,7 +176,7 @@ test('the import follows a failover of the source', OPTIONS, async (t) => {
   await switchAndCompare(t, command, next)
 })
 
-test('the import begins again when the source no longer has the writes since a break', OPTIONS, async (t) => {
+test('the import restarts when the source no longer has the writes since a disconnect', OPTIONS, async (t) => {
   const source = await startReal(t, 'redis-7')
   const command = await follow(t, source)
   await sendAll(source.client, [
@@ -211,7 +214,7 @@ test('a source that refuses replicas is read with SCAN', OPTIONS, async (t) => {
   assert.match(await switchAndCompare(t, command, source), /refuses replication .* reads it with SCAN/)
 })
 
-test('a source that cannot be paused must not be written to during the switch', OPTIONS, async (t) => {
+test('a source that cannot be paused must not be written to during cutover', OPTIONS, async (t) => {
   const source = await startReal(t, 'redis-7', [
     '--user',
     'default',
@@ -261,7 +264,7 @@ test('each primary of a Redis Cluster is followed, and moving slots stop the imp
   )
 })
 
-test('BullMQ moves from a working Redis to the mesh, and loses no job', OPTIONS, async (t) => {
+test('BullMQ migrates from a live Redis to the mesh without losing a job', OPTIONS, async (t) => {
   const { addedCount, lost } = await moveQueue(t, await startReal(t, 'redis-7'), node)
   assert.deepEqual([lost, addedCount > 200], [[], true])
 })
@@ -278,7 +281,7 @@ test('the spool stops the import when it is full', async () => {
 })
 
 // The last test, because the mesh has two nodes afterwards.
-test('the primary of the mesh is killed during the import, and no write counts twice', OPTIONS, async (t) => {
+test('no write is applied twice when the mesh primary is killed during the import', OPTIONS, async (t) => {
   const source = await startReal(t, 'redis-7')
   keepWriting(await clientOf(t, source))
   const command = await follow(t, source)

@@ -1,6 +1,6 @@
 /*
- * Moved queue: a BullMQ queue with producers and workers moves from a Redis to the mesh, as docs/run/moving.md describes it. The
- * clients keep their address, which is that of a proxy. It changes its target when the import has ended, as a DNS name would.
+ * Migrates a live BullMQ queue from Redis to the mesh, following docs/run/moving.md. Producers and workers connect
+ * through a proxy, which switches to the mesh when the import finishes, as a DNS change would.
  */
 import { once } from 'node:events'
 import net from 'node:net'
@@ -11,7 +11,7 @@ import { type Cleanup, DEADLINE_MS, launch, outputOf, type Real, untilSaid } fro
 
 export interface Move {
   readonly addedCount: number
-  /** The jobs whose `add` was confirmed, and that no worker has completed. */
+  /** Jobs whose `add` was acknowledged but that no worker completed. */
   readonly lost: readonly number[]
   readonly longestAddMs: number
 }
@@ -31,7 +31,7 @@ export async function moveQueue(cleanup: Cleanup, source: Real, mesh: { port: nu
   })
   await once(proxy.listen(0, '127.0.0.1'), 'listening')
   cleanup.after(() => proxy.close())
-  // BullMQ would wait a second before it connects again.
+  // By default BullMQ waits a second before reconnecting.
   const connection = {
     host: '127.0.0.1',
     port: (proxy.address() as net.AddressInfo).port,

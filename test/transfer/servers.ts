@@ -1,6 +1,6 @@
 /*
- * Servers: what the tests of import and export share: real servers with keys of all types and encodings, and the commands of
- * `hypercache` as a user runs them. Equality is judged by DEBUG DIGEST of a real server, never by our own comparison.
+ * Shared helpers for import and export tests: real servers populated with every type and encoding, and `hypercache`
+ * commands run as a user would. Data sets are compared with a real server's DEBUG DIGEST, never with our own code.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -71,7 +71,7 @@ export async function textOf(client: Client, line: string): Promise<string> {
   return String(await client.call(...line.split(' ')))
 }
 
-/** Every type in each of its encodings, with the edges of their number formats. */
+/** Commands that create every type in each of its encodings, including the boundary values of their integer formats. */
 export function oddKeys(hasFieldExpiry: boolean): Argument[][] {
   const numbers = [
     0,
@@ -149,7 +149,7 @@ export function oddKeys(hasFieldExpiry: boolean): Argument[][] {
   ]
 }
 
-/** As in an application: 70 % strings of 100 bytes, a third of them with an expiry, and collections of five elements. */
+/** Adds a realistic mix: 70% 100-byte strings, a third of them with a TTL, plus five-element collections. */
 export async function addMixedKeys(client: Client, count: number): Promise<void> {
   const random = new Prng(1)
   const word = (length: number): string => random.bytes(length / 2).toString('hex')
@@ -175,7 +175,7 @@ export function launch(name: 'import' | 'export', { port }: { port: number }, ..
   return new Launched([name, '--port', String(port), ...words])
 }
 
-/** Waits for the end, and returns all that the command has printed. */
+/** Waits for the command to exit and returns its output. */
 export async function outputOf(command: Launched, exitCode = 0): Promise<string> {
   const code = await command.exited
   assert.equal(code, exitCode, command.stderr + command.stdout)
@@ -188,7 +188,7 @@ export function untilSaid(command: Launched, pattern: RegExp): Promise<void> {
   return eventually(() => `it says ${pattern}: ${command.stderr}`, isSaid, DEADLINE_MS)
 }
 
-/** A new server of this kind with the export of the mesh. */
+/** Exports the mesh and starts a server of the given kind from that file. */
 export async function exportTo(cleanup: Cleanup, mesh: { port: number }, kind: ServerKind): Promise<Real> {
   const file = scratchFile(cleanup)
   const output = await outputOf(launch('export', mesh, file, ...(kind === 'valkey-9' ? ['--valkey'] : [])))

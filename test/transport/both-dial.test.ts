@@ -1,4 +1,6 @@
-/* Two nodes dial each other at once: both keep the same link, and every frame arrives once and in order. */
+/*
+ * Two nodes dial each other simultaneously: both keep the same link, and every frame arrives once and in order.
+ */
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import test from 'node:test'
@@ -107,7 +109,7 @@ test('in every order of the first events, no frame is lost, repeated or reordere
 test('in many orders of all events, no frame is lost, repeated or reordered', () => {
   for (let seed = 1; seed <= 1500; seed++) {
     const rng = rngOf(seed * 7919)
-    // Some histories prefer one part of the world, so that the other part is late for a long time.
+    // Some histories favor one part of the simulation, so that the other part lags for a long time.
     const bias = 0.3 + rng() * 3
     play((width) => Math.min(width - 1, Math.floor(rng() ** bias * width)))
   }
@@ -115,7 +117,7 @@ test('in many orders of all events, no frame is lost, repeated or reordered', ()
 
 test('both nodes keep the same one of two links', () => {
   const farewell = { isHeard: false }
-  // For a and for b: which node dialled, and the number of the link at that node.
+  // For a and b: which node dialed, and the link's number on that node.
   const links = [
     { dialler: 'a', a: 1, b: 5 },
     { dialler: 'b', a: 2, b: 3 },

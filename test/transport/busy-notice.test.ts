@@ -1,4 +1,4 @@
-// Busy notices: what the thread of a blocked node sends, and which notices are believed.
+// Tests busy notices: what a blocked node's background thread sends, and which notices are accepted.
 
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
@@ -23,7 +23,7 @@ const NOTICE: BusyNotice = {
 
 const sealed = (): Uint8Array => sealDatagram(encodeBusyNotice(NOTICE), KEY, randomBytes(SALT_BYTES), CIPHERS)
 
-test('a sealed busy notice is read as it was written, only with its key, and never looks the same twice', () => {
+test('a sealed busy notice round-trips only with its key, and its ciphertext never repeats', () => {
   const other = Buffer.concat([KEY.subarray(0, 2), randomBytes(30)])
   assert.deepEqual(decodeBusyNotice(openDatagram(sealed(), [other, KEY])!), NOTICE)
   assert.equal(openDatagram(sealed(), [other]), undefined)

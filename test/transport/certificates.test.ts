@@ -1,5 +1,5 @@
 /*
- * The certificates of a node: how they are read, replaced and judged, and the handshakes of a port that uses them.
+ * Tests how a node's certificates are loaded, rotated and validated, and the handshakes on a port that uses them.
  */
 import assert from 'node:assert/strict'
 import { createPrivateKey, X509Certificate } from 'node:crypto'
@@ -92,7 +92,7 @@ test('a broken new certificate keeps the old one in use, with one warning', () =
   }
 })
 
-test('CONFIG SET uses new files at once, and changes nothing if they are broken', () => {
+test('CONFIG SET applies new files immediately, and changes nothing if they are invalid', () => {
   const { config, files, uses } = stageOf()
   const next = authority.issue()
   const other = new CertificateFiles(authority, next)
@@ -104,7 +104,7 @@ test('CONFIG SET uses new files at once, and changes nothing if they are broken'
   assert.ok(uses(next))
 })
 
-test('a key may have a passphrase, the CAs may lie in a directory, and client certificates need a CA', () => {
+test('a key may have a passphrase, CAs may be in a directory, and client certificates need a CA', () => {
   const { cert, key } = authority.issue()
   const secrecy = { type: 'pkcs8', format: 'pem', cipher: 'aes-128-cbc', passphrase: 'sesame' } as const
   const files = new CertificateFiles(authority, {
@@ -118,7 +118,7 @@ test('a key may have a passphrase, the CAs may lie in a directory, and client ce
   assert.ok((certificates.current.options.ca as string[]).includes(authority.cert))
 })
 
-test('a certificate that expires soon gets one warning a day, but not a fresh one that lives for two days', () => {
+test('a certificate near expiry gets one warning a day, but a newly issued two-day certificate gets none', () => {
   const { certificates, look, warnings } = stageOf(
     new CertificateFiles(authority, authority.issue({ days: 5 })),
   )
@@ -129,7 +129,7 @@ test('a certificate that expires soon gets one warning a day, but not a fresh on
   assert.deepEqual(certificateTroubles(brief.certificates.current, '', ['localhost'], Date.now()), [])
 })
 
-/** A port that tells each client its certificate's name, or why it is refused. */
+/** Opens a port that sends each client the name in its certificate, or the reason it was refused. */
 async function portOf(t: TestContext, more: Record<string, string> = {}, handshakeMs = 60_000) {
   const stage = stageOf(undefined, more)
   const timers = new TimerGroup()
@@ -209,7 +209,7 @@ test('plain text on a TLS port gets an error, and a probe that sends nothing get
   assert.deepEqual(warnings, ['a client at 127.0.0.1 was refused on tls-port: this port needs TLS'])
 })
 
-test('handshakes that never end are closed at their deadline', async (t) => {
+test('stalled handshakes are closed at their deadline', async (t) => {
   const { port, warnings } = await portOf(t, {}, 20)
   const [silent, begun] = [net.connect(port, '127.0.0.1'), net.connect(port, '127.0.0.1')]
   begun.write(Buffer.from([0x16, 3, 1, 2, 0, 1]))
@@ -217,7 +217,7 @@ test('handshakes that never end are closed at their deadline', async (t) => {
   assert.match(warnings.join('\n'), /^[^\n]*took longer than 20 ms$/)
 })
 
-test('handshakes that never end are limited in number, and keep no client out', async (t) => {
+test('stalled handshakes are limited in number and lock no client out', async (t) => {
   const { connect, port, warnings } = await portOf(t)
   let openCount = 0
   for (let i = 0; i < 10; i++) {

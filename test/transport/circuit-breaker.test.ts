@@ -1,6 +1,5 @@
 /*
- * The circuit breaker: requests do not wait again and again for a silent peer, and a peer that replies is never
- * excluded.
+ * Tests the circuit breaker: requests fail fast for an unresponsive peer, and a responsive peer is never excluded.
  */
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
@@ -150,7 +149,7 @@ test('a peer that replied too late for a long time gets all requests within a se
   }
 })
 
-test('deadlines that pass while this process stands still do not open the circuit of a healthy peer', () => {
+test('deadlines that pass while this process is paused do not open the circuit of a healthy peer', () => {
   const { a, b, world } = linkedPair()
   b.verbs.bind('forward', (from, { correlation }) => from.answer(correlation, [0, 0]))
   for (let i = 0; i < 10; i++)

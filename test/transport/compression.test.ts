@@ -1,5 +1,5 @@
 /*
- * Compressed frames: which links have them, and what a peer can do with them.
+ * Tests frame compression: negotiation per link, and protection against malicious peers.
  */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
@@ -16,7 +16,7 @@ function u32(value: number): Buffer {
   return Buffer.from(new Uint32Array([value]).buffer).reverse()
 }
 
-test('a link compresses only if both nodes want that for it', () => {
+test('a link compresses only if both nodes enable compression for it', () => {
   const pairs = [
     ['all a', 'all a'],
     ['dc a', 'dc b'],
@@ -30,7 +30,7 @@ test('a link compresses only if both nodes want that for it', () => {
     assert.deepEqual([isAgreed(one, other), isAgreed(other, one)], [at < 3, at < 3])
 })
 
-test('a frame is whole again after compression, and random bytes are left alone', () => {
+test('a frame round-trips through compression, and random bytes stay uncompressed', () => {
   const body = Buffer.concat([randomBytes(2000), Buffer.alloc(3000, 'a'), randomBytes(7)])
   const both = (_body: Buffer, onValue: (start: number, end: number) => void): void => {
     onValue(0, 2000)
@@ -44,7 +44,7 @@ test('a frame is whole again after compression, and random bytes are left alone'
     assert.equal(expandFrame(compressed.subarray(0, length), zlib), undefined)
 })
 
-test('a compression bomb is refused, whether it tells its length or not', () => {
+test('a compression bomb is refused whether or not it declares its length', () => {
   const half = VALUES_BYTES_MAX / 2
   const bomb = zlib.deflateRawSync(Buffer.alloc(half), { level: 1 })
   const frameOf = (...lengths: number[]): Buffer =>
@@ -58,7 +58,7 @@ test('a compression bomb is refused, whether it tells its length or not', () => 
     assert.equal(expandFrame(frameOf(...lengths), zlib), undefined)
 })
 
-test('a compressed frame closes a link that has not agreed on it', () => {
+test('a compressed frame closes a link that has not negotiated compression', () => {
   const world = new MeshWorld()
   const node = world.node('a')
   const stranger = new Stranger(world, 'a')

@@ -120,7 +120,7 @@ test('lost packets stall a link, and all its frames arrive in their order', () =
   assert.equal(a.pool.context.counters.linksClosed, 0)
 })
 
-test('a link that loses every packet goes on when the loss ends', () => {
+test('a link that loses every packet resumes when the loss ends', () => {
   const { world, a, got, say } = worldOfThree()
   a.faults.set('b:7000', { dropShare: 1 })
   say(a, 'b')

@@ -1,4 +1,6 @@
-/* Frames are read correctly, however the stream is cut; garbage never throws, and a false length never costs memory. */
+/*
+ * Tests frame decoding: any chunking of the stream works, garbage never throws, and a bogus length allocates no memory.
+ */
 
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
@@ -59,7 +61,7 @@ test('a stream of frames is read the same, however it is cut into chunks', () =>
   }
 })
 
-test('an invalid length is refused at once, also if it arrives in pieces', () => {
+test('an invalid length is refused immediately, even if it spans chunks', () => {
   for (const length of [0, 1, 4, 1001, 0xffffffff]) {
     const bytes = Buffer.alloc(8)
     bytes.writeUInt32BE(length)
@@ -94,7 +96,7 @@ test('headers are decoded as they were encoded, whatever their fields', () => {
   }
 })
 
-test('numbers and flags have fixed places in a header', () => {
+test('numbers and flags have fixed positions in a header', () => {
   const fields = [0, 2 ** 53 - 1, true, false, 1, -1.5]
   const header = codec.encode(18, 7, fields)
   assert.equal(header.length, 7 + 8 * fields.length)

@@ -89,13 +89,13 @@ test('a wrong secret ends the handshake before the acceptor has proven anything'
   assert.equal(play(identityOf('a', { secret: 'x' }), identityOf('b')).step.refusal, 'secret')
 })
 
-test('an acceptor that does not know the secret is not believed', () => {
+test('an acceptor that does not know the secret is refused', () => {
   const a = new Handshake(identityOf('a', { secret: 'right' }), partOf('dialler'), () => undefined)
   const b = new Handshake(identityOf('b', { secret: 'wrong' }), partOf('acceptor'), () => undefined)
   const opening = a.onOpen()
   const challenge = hear(b, say(a, opening.verb, opening.fields)).send!
   const proof = hear(a, say(b, challenge.verb, challenge.fields)).send!
-  // It returns the dialler's own proof, because it has no other.
+  // It echoes the dialer's own proof, because it has no other.
   assert.equal(hear(a, say(b, verbs.welcome, proof.fields)).refusal, 'secret')
 })
 
@@ -142,7 +142,7 @@ test('no verb is served before the peer has proven the secret', () => {
   assert.deepEqual(served, [])
 })
 
-test('a changed field of an introduction invalidates the proof', () => {
+test('tampering with a handshake field invalidates the proof', () => {
   const secret = 'open sesame'
   const meddle = (said: Said): Said => {
     if (said.verb !== verbs.challenge) return said
@@ -154,7 +154,7 @@ test('a changed field of an introduction invalidates the proof', () => {
   assert.equal(step.refusal, 'secret')
 })
 
-test('a node of another mesh, with another protocol, with an unexpected id or with the own id is refused', () => {
+test("a node is refused if it has a different mesh or protocol, an unexpected ID, or this node's ID", () => {
   const hello = (fields: unknown[]) => Buffer.from(codec.encode(verbs.hello.number, 0, fields))
   const acceptor = () => new Handshake(identityOf('b'), partOf('acceptor'), () => undefined)
   assert.equal(play(identityOf('a', { cluster: 'other' }), identityOf('b')).step.refusal, 'cluster')

@@ -7,7 +7,7 @@ import { LinkTimeout } from '../../src/transport/link.ts'
 const SILENCE_MS = 3000
 const LONG = 100 * 1024 * 1024
 
-test('silence counts from the last received byte, without pauses of this process', () => {
+test('inactivity is measured from the last received byte, excluding pauses of this process', () => {
   const timeout = new LinkTimeout(1000)
   assert.equal(timeout.isTooQuiet(3999, SILENCE_MS, 0), false)
   assert.equal(timeout.isTooQuiet(4000, SILENCE_MS, 0), true)
@@ -41,7 +41,7 @@ test('a long frame does not time out while its bytes keep arriving', () => {
   assert.equal(timeout.isReceivingLong(600, 4096, 1000), false)
 })
 
-test('there is room up to the limit, and for a single longer frame if the queue before it is within the limit', () => {
+test('the queue accepts frames up to its limit, and one oversized frame if it is still within the limit', () => {
   assert.deepEqual([hasRoomFor(4, 6, 10), hasRoomFor(5, 6, 10)], [true, false])
   assert.deepEqual(
     [hasRoomFor(99, 10, 10), hasRoomFor(99, 11, 10), hasRoomFor(1, 99, 10)],

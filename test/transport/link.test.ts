@@ -1,4 +1,6 @@
-/* An open link: order, one reply for each request, limits, and an end after every malformed frame. */
+/*
+ * Tests an open link: ordering, exactly one reply per request, limits, and closing on any malformed frame.
+ */
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import test from 'node:test'
@@ -43,7 +45,7 @@ test('one-way frames arrive in order with their bodies', () => {
   assert.deepEqual(got, ['a 0 hello 0', 'a 1 ello 0', 'a 2 llo 0'])
 })
 
-test('requests are answered in any order, at any time, and each exactly once', () => {
+test('each request gets exactly one reply, in any order and at any time', () => {
   const { world, a, b, outcomes, request } = pairOf()
   b.verbs.bind('forward', (from, arrival) => {
     const { correlation } = arrival
@@ -108,7 +110,7 @@ test('a request fails at its deadline, and a later reply is only counted', () =>
   assert.equal(a.pool.context.counters.requestsFailed.deadline, 1)
 })
 
-test('a request for whole entries does not expire while the pausable clock stands still for a busy peer', () => {
+test('a request for full entries does not time out while the clock is paused for a busy peer', () => {
   const world = new MeshWorld()
   let pausableMs = 0
   const a = world.node('a', { pausableMs: () => pausableMs })
@@ -128,7 +130,7 @@ test('a request for whole entries does not expire while the pausable clock stand
   assert.deepEqual(expired, ['digests', 'stream', 'read'])
 })
 
-test('when the link closes, every open request fails once', () => {
+test('when the link closes, every pending request fails once', () => {
   const { world, a, b, outcomes, request } = pairOf()
   b.verbs.bind('forward', () => {})
   request('one', Number.POSITIVE_INFINITY)
@@ -146,7 +148,7 @@ test('when the link closes, every open request fails once', () => {
   assert.deepEqual(a.events.slice(0, 3), ['up b', 'down b lost', 'unreachable b:7000 b refused'])
 })
 
-test('the number and the bytes of open requests are limited', () => {
+test('pending requests are limited in count and bytes', () => {
   const { world, a, b, outcomes, request } = pairOf({ pendingCountMax: 3, pendingBytesMax: 1000 })
   b.verbs.bind('forward', (from, { correlation }) =>
     world.clock.after(5, () => from.answer(correlation, [0, 0], body)),
@@ -170,7 +172,7 @@ test('the number and the bytes of open requests are limited', () => {
   assert.deepEqual([requestsFailed.overload, requestsShed], [2, 2])
 })
 
-test('a request longer than the limit is sent if those before it are within the limit, with a deadline by its length', () => {
+test('an oversized request is sent if earlier ones are within the limit, with a deadline scaled to its size', () => {
   const { world, b, outcomes, request } = pairOf({ pendingBytesMax: 1000 })
   b.verbs.bind('forward', (from, { correlation }) =>
     world.clock.after(150, () => from.answer(correlation, [0, 0], body)),
@@ -208,7 +210,7 @@ test('output for a peer that does not read is limited', () => {
   assert.equal(outcomes.length, 1)
 })
 
-test('requests above the limit of open replies fail, and so do replies that the peer does not read', () => {
+test('requests over the pending reply limit fail, as do replies that the peer does not read', () => {
   const { world, a, b, outcomes, request } = pairOf({ owedCountMax: 2, answersBytesMax: 2500000 })
   const owed: (() => void)[] = []
   b.verbs.bind('forward', (from, { correlation }) =>

@@ -1,5 +1,5 @@
 /*
- * Keys in the handshake: what an edge key proves, and what becomes of links when keys change.
+ * Tests keys in the handshake: what an edge key proves, and what happens to links when keys change.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -20,7 +20,7 @@ const [OLD, NEW] = [meshKeyOf(Buffer.from('old')), meshKeyOf(Buffer.from('new'))
 const SHOP = edgeKeyOf(OLD, 'shop')
 const SHOP_ID = edgeIdOf('1'.repeat(40), 'shop')
 
-/** The dialler does not say that it is an edge node. */
+/** The dialer does not declare itself an edge node. */
 function meeting(id: string, key: MeshKey) {
   const world = new MeshWorld()
   const [keys, ownKeys] = [new MeshKeys([OLD]), new MeshKeys([key])]
@@ -32,14 +32,14 @@ function meeting(id: string, key: MeshKey) {
   return { world, data, dialler, keys, ownKeys }
 }
 
-test('an edge key makes an edge link of its user, whatever the peer says', () => {
+test('an edge key yields an edge link for its user, whatever the peer claims', () => {
   const { data, keys } = meeting(SHOP_ID, SHOP)
   assert.deepEqual([data.pool.edgeUserOf(SHOP_ID), data.pool.to(SHOP_ID)?.peer.isEdge], ['shop', true])
   assert.deepEqual(keys.pskFor(pskIdentityOf(SHOP)), derive(SHOP.root, 'tls'))
   assert.notDeepEqual(keys.pskFor(pskIdentityOf(SHOP)), keys.pskFor(pskIdentityOf(edgeKeyOf(OLD, 'bank'))))
 })
 
-test('an edge key cannot pose as the secret, as another user, or under the id of another node', () => {
+test('an edge key cannot pass as the mesh secret or impersonate another user or node', () => {
   const bankId = edgeIdOf(SHOP_ID, 'bank')
   for (const [id, key, refusal] of [
     [SHOP_ID, { ...SHOP, edgeUser: undefined }, 'secret'],
@@ -53,7 +53,7 @@ test('an edge key cannot pose as the secret, as another user, or under the id of
   }
 })
 
-test('a link with an edge key is closed at each verb that is not for edge nodes, and the log names its real address', () => {
+test('a link with an edge key is closed on any verb not allowed for edge nodes, and its real address is logged', () => {
   const closed = Object.values(verbs).filter((row) => !isOpenToEdgeKeys(row))
   for (const row of [
     verbs.manage,
@@ -93,7 +93,7 @@ for (const [name, id, before, after] of [
       world.clock.after(30, () => from.answer(correlation, [0, 0]))
     })
     for (let number = 0; number < 700; number++) {
-      // The dialler is too early: its first attempt is refused.
+      // The dialer is too early: its first attempt is refused.
       if (number === 10) ownKeys.replace([after])
       if (number === 50) keys.replace([NEW, OLD])
       if (number === 200) keys.replace([NEW])

@@ -1,7 +1,7 @@
 /*
- * Mesh world: virtual time, one in-process network, and nodes with a pool each.
+ * Harness for transport tests: a virtual clock, an in-process network, and nodes that each have a connection pool.
  *
- * Events run only inside `run`, in the order of their times and then of scheduling, so every test has one history.
+ * Events run only inside `run`, ordered by time and then by scheduling order, so tests are deterministic.
  */
 import { Log } from '../../src/log/log.ts'
 import { Faults } from '../../src/transport/fault-injection.ts'
@@ -92,7 +92,7 @@ export function identityOf(id: string, options: NodeOptions = {}): NodeIdentity 
   }
 }
 
-/** All these keys have the same id, so only the proof tells them apart. */
+/** All keys created here share one ID, so only the handshake proof distinguishes them. */
 export function keysOf(secret = ''): MeshKeys {
   return new MeshKeys(
     secret === '' ? [] : [{ id: '00000000', edgeUser: undefined, root: Buffer.from(secret) }],
@@ -163,13 +163,13 @@ export class MeshWorld {
     return node
   }
 
-  /** The process dies: none of its code runs any more. */
+  /** Simulates killing the node's process. */
   kill(id: string): void {
     this.nodes.delete(id)
     this.network.kill(`${id}:7000`)
   }
 
-  /** All nodes learn about each other. */
+  /** Gives every node the full member list. */
   meet(): void {
     const members = [...this.nodes.keys()].map((id) => ({ id, address: `${id}:7000` }))
     for (const node of this.nodes.values()) node.pool.onMembers(members)

@@ -1,11 +1,11 @@
-// Values by number, compared with a Map.
+// Tests the map keyed by sequence number against a plain Map.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Numbered } from '../../src/transport/numbered.ts'
 import { Prng } from '../support/prng.ts'
 
-test('values keep their numbers and their order, also if they outlive many later ones', () => {
+test('values keep their sequence numbers and order, even if they outlive many later ones', () => {
   const random = new Prng(1)
   const [numbered, expected] = [new Numbered<string>(), new Map<number, string>()]
   for (let number = 0; number < 3000; number++) {

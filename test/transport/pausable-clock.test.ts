@@ -33,7 +33,7 @@ test('the clock stops while a peer is busy, and continues afterwards', () => {
   assert.equal(time.clock.nowMs() - fromMs, 3000)
 })
 
-test('a pause of the own process does not count, nor does the time to read what arrived meanwhile', () => {
+test('a pause of the local process does not count, nor does the time to read the resulting backlog', () => {
   const time = new Time()
   time.pass(1000)
   const fromMs = time.clock.nowMs()

@@ -1,4 +1,6 @@
-/* The pool: when members are dialled, unreachable members, restarted processes, unknown nodes, and leaving. */
+/*
+ * Tests the link pool: when members are dialed, unreachable members, restarted processes, unknown nodes, and leaving.
+ */
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import test from 'node:test'
@@ -10,7 +12,7 @@ import { MeshWorld } from './mesh-world.ts'
 const body = Buffer.from('hello')
 const bOnly = [{ id: 'b', address: 'b:7000' }]
 
-test('a member is dialled at the first request, and requests wait for the connection', () => {
+test('a member is dialed on the first request, and requests wait for the connection', () => {
   const world = new MeshWorld()
   const a = world.node('a')
   const b = world.node('b')
@@ -31,7 +33,7 @@ test('a member is dialled at the first request, and requests wait for the connec
   )
 })
 
-test('a member whose port is closed is dialled up to ten times a second, and requests fail at once', () => {
+test('a member whose port is closed is dialed up to ten times a second, and requests fail immediately', () => {
   const world = new MeshWorld()
   const a = world.node('a')
   world.node('b')
@@ -53,7 +55,7 @@ test('a member whose port is closed is dialled up to ten times a second, and req
   assert.ok(a.pool.isUp('b'))
 })
 
-test('a member that is out of reach is dialled with backoff', () => {
+test('an unreachable member is dialed with backoff', () => {
   const world = new MeshWorld({ latencyMs: () => -1 })
   const a = world.node('a')
   world.node('b')
@@ -64,7 +66,7 @@ test('a member that is out of reach is dialled with backoff', () => {
   assert.ok(dials > 3 && dials < 40, `${dials} dials in 60 s`)
 })
 
-test('backoff doubles up to its limit, and half of it is random', () => {
+test('backoff doubles up to its limit, and half of it is jitter', () => {
   const limits = { firstMs: 50, maxMs: 2000 }
   assert.equal(backoffMs(0, limits, 0), 25)
   assert.equal(backoffMs(0, limits, 1), 50)
@@ -145,7 +147,7 @@ test('links of a removed member are closed; links of unknown nodes may stay for 
   assert.equal(a.events.filter((event) => event === 'up b').length, 2)
 })
 
-test('a node known only by its address is dialled, and known by its id afterwards', () => {
+test('a node known only by its address is dialed, and known by its ID afterwards', () => {
   const world = new MeshWorld()
   const a = world.node('a')
   const b = world.node('b')
@@ -173,7 +175,7 @@ test('a node known only by its address is dialled, and known by its id afterward
   assert.equal(a.pool.linksCount, 1)
 })
 
-test('a member that is also dialled by its address ends up with one link', () => {
+test('a member that is also dialed by its address ends up with one link', () => {
   for (let seed = 1; seed <= 30; seed++) {
     const world = new MeshWorld({ latencyMs: () => world.random() * 3 }, seed)
     const a = world.node('a')
@@ -209,7 +211,7 @@ test('the numbers of unknown nodes and of links are limited', () => {
   assert.ok(a.pool.linksCount <= 3)
 })
 
-test('a leaving node answers open requests, sends no new ones, and is not dialled for a while', () => {
+test('a leaving node replies to pending requests, sends no new ones, and is not dialed for a while', () => {
   const world = new MeshWorld()
   const a = world.node('a')
   const b = world.node('b')

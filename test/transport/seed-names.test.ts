@@ -1,4 +1,7 @@
-/* Seeds by name: their addresses, when they are resolved again, and that a failed lookup never removes a seed. */
+/*
+ * Tests seed hostname resolution: the resulting addresses, when names are re-resolved, and that a failed lookup never
+ * removes a seed.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SeedNames } from '../../src/transport/seed-names.ts'
@@ -49,7 +52,7 @@ test('addresses are used as they are, without a lookup', () => {
   assert.deepEqual(requests, [])
 })
 
-test('a name means its first address, a dns:// name all of them in a fixed order', () => {
+test('a name resolves to its first address, and a dns:// name to all addresses in a fixed order', () => {
   const stage = stageOf('one:7', 'dns://many:8', 'dns://many')
   stage.book.one = ['10.0.0.9', '10.0.0.8']
   stage.book.many = ['10.0.0.3', 'fe80::2', '10.0.0.1']
@@ -60,7 +63,7 @@ test('a name means its first address, a dns:// name all of them in a fixed order
   ])
 })
 
-test('an unresolved name still counts as a seed, so that its node founds no mesh meanwhile', () => {
+test('an unresolved name still counts as a seed, so the node does not bootstrap a mesh meanwhile', () => {
   const stage = stageOf('dns://many')
   assert.deepEqual(stage.begin(), ['many:16379'])
   assert.deepEqual(stage.said, ['many: ENOTFOUND'])
@@ -91,7 +94,7 @@ test('without peers names are resolved again with backoff, and rarely once there
   )
 })
 
-test('after the loss of a peer names are resolved at once, then more often for a while', () => {
+test('after losing a peer, names are resolved immediately, then more often for a while', () => {
   const stage = stageOf('dns://many')
   stage.book.many = ['10.0.0.1', '10.0.0.2']
   stage.begin()

@@ -1,6 +1,6 @@
 /*
- * Stranger: a peer whose frames are made by the test, so that it can send what no node would. It completes the
- * handshake and then sends what the test says.
+ * A fake peer that completes the handshake and then sends hand-crafted frames, including ones that no real node would
+ * send.
  */
 
 import { Buffer } from 'node:buffer'

@@ -1,4 +1,6 @@
-/* The same links over real TCP sockets on this machine. */
+/*
+ * Tests links over real local TCP sockets.
+ */
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import { randomBytes } from 'node:crypto'
@@ -97,7 +99,7 @@ async function withPair(run: (a: RealNode, b: RealNode) => Promise<void>): Promi
   }
 }
 
-test('requests of every size are answered over TCP, with both sides dialling', async () => {
+test('requests of every size get replies over TCP, with both sides dialing', async () => {
   await withPair(async (a, b) => {
     for (const node of [a, b])
       node.verbs.bind('forward', (from, arrival) => {
@@ -136,7 +138,7 @@ test('many small frames arrive over TCP in order', async () => {
   })
 })
 
-test("the end of a peer's process is noticed", async () => {
+test("the exit of a peer's process is detected", async () => {
   const a = await startNode('a')
   const b = await startNode('b')
   try {
@@ -168,7 +170,7 @@ test('leaving over TCP loses no reply', async () => {
   })
 })
 
-test('a connection to an invalid address ends, and connections of other programs are closed', async () => {
+test('a connection to an invalid address fails, and connections from other applications are closed', async () => {
   const a = await startNode('a')
   try {
     a.pool.sendToAddress('127.0.0.1:99999', verbs.gossip, [])

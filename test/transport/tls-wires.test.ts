@@ -1,5 +1,5 @@
 /*
- * Links over real TLS: who gets in, what those who do not are told, and how bytes travel.
+ * Tests links over real TLS: which peers are accepted, the errors that refused peers get, and data transfer.
  */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
@@ -29,7 +29,7 @@ interface Proofs {
   readonly certificate?: Identity
 }
 
-/** Its clock stands still until a test calls `tick`. */
+/** Starts a node whose clock advances only when a test calls `tick`. */
 async function startNode(context: TestContext, id: string, proofs: Proofs) {
   const keys = new MeshKeys(proofs.keys)
   const options = { ...proofs.certificate, ca: [AUTHORITY.cert] }
@@ -72,7 +72,7 @@ async function startNode(context: TestContext, id: string, proofs: Proofs) {
   const tick = (ms: number): void => {
     for (const endMs = nowMs + ms; nowMs < endMs; ) pool.onTick((nowMs += 50))
   }
-  /** Resolves with what has become of the dial. */
+  /** Resolves with the outcome of the dial. */
   const dial = async (to: string): Promise<string> => {
     pool.meet(to)
     await eventually('the dial ends', () => events.length > 0)
@@ -102,7 +102,7 @@ test('requests of every size come back unchanged over TLS, in their order', asyn
   assert.ok(replies.every((reply, at) => reply.equals(bodies[at]!)))
 })
 
-test('a link with TLS says when its output has not reached the kernel, and hands it over within the round', async (context) => {
+test('a TLS link reports output that has not reached the kernel, and flushes it in the same event loop iteration', async (context) => {
   const [a, b] = [
     await startNode(context, 'a', { keys: [OLD] }),
     await startNode(context, 'b', { keys: [OLD] }),
@@ -118,7 +118,7 @@ test('a link with TLS says when its output has not reached the kernel, and hands
   assert.deepEqual([...held, link.holdsOutput], [false, true, false])
 })
 
-test('a node with a wrong key, a wrong certificate or plain text is refused, and both logs name the cure', async (context) => {
+test('a node with a wrong key, a wrong certificate or no TLS is refused, and both logs suggest a fix', async (context) => {
   const certified = { certificate: AUTHORITY.issue() }
   const cases: [Proofs, Proofs, atAcceptor: RegExp, atDialler: RegExp][] = [
     [
@@ -154,7 +154,7 @@ test('a node with a wrong key, a wrong certificate or plain text is refused, and
   ]
   const check = async ([dialler, acceptor, atAcceptor, atDialler]: (typeof cases)[number]): Promise<void> => {
     const [a, b] = [await startNode(context, 'a', dialler), await startNode(context, 'b', acceptor)]
-    // Not `refused`, which would say that the process has ended.
+    // Not `refused`, which would imply that the process has exited.
     assert.equal(await a.dial(b.address), 'unreachable', String(atAcceptor))
     await eventually(
       () => `${atAcceptor} in ${b.lines}`,
@@ -168,7 +168,7 @@ test('a node with a wrong key, a wrong certificate or plain text is refused, and
   assert.equal(await a.dial(b.address), 'up')
 })
 
-test('a server with a trusted certificate but without the key hears nothing of a dialler', async (context) => {
+test('a server with a trusted certificate but without the key learns nothing about a dialer', async (context) => {
   let heard = ''
   const server = tls.createServer(AUTHORITY.issue(), (socket) =>
     socket.on('data', (bytes) => (heard += bytes)).on('error', () => {}),
@@ -196,7 +196,7 @@ test('a relay with a trusted certificate cannot pass on the proof of the secret'
   assert.equal(b.pool.context.counters.refusals.secret, 1)
 })
 
-test('a session ticket does not get in after its key was removed', async (context) => {
+test('a session ticket is refused after its key is removed', async (context) => {
   const b = await startNode(context, 'b', { keys: [OLD] })
   const options = {
     host: HOST,
@@ -215,7 +215,7 @@ test('a session ticket does not get in after its key was removed', async (contex
     await assert.rejects(once(tls.connect({ ...options, session }), 'secureConnect'))
 })
 
-test('a handshake of TLS that never ends is closed, at both ends', async (context) => {
+test('a stalled TLS handshake is closed at both ends', async (context) => {
   const node = await startNode(context, 'a', { keys: [OLD] })
   const mute = net.createServer((socket) => socket.resume().on('error', () => {}))
   context.after(() => mute.close())

@@ -1,5 +1,6 @@
 /*
- * Users from files, the limits of users, and a node that has not heard its mesh. test/conformance/scripts/acl.ts has the rules.
+ * Tests users loaded from files, user limits, and a node that has not yet synced with its mesh. ACL rules are tested in
+ * test/conformance/scripts/acl.ts.
  */
 
 import assert from 'node:assert/strict'
@@ -33,7 +34,7 @@ test('CONFIG REWRITE writes the users, and a node starts with them', () => {
   assert.equal(next.say('AUTH', 'a', 'two words'), '+OK\r\n')
 })
 
-test('ACL LOAD replaces all users, or none if a line is wrong, and ACL SAVE writes them', () => {
+test('ACL LOAD replaces all users, or none if a line is invalid, and ACL SAVE writes them', () => {
   const stage = stageOf({ 'redis.conf': 'aclfile users.acl', 'users.acl': '# users\nuser a on >p\n' })
   stage.say('ACL', 'SETUSER', 'b')
   assert.equal(stage.say('ACL', 'SAVE'), '+OK\r\n')
@@ -47,7 +48,7 @@ test('ACL LOAD replaces all users, or none if a line is wrong, and ACL SAVE writ
   assert.equal(stage.say('ACL', 'USERS'), '*2\r\n$1\r\nc\r\n$7\r\ndefault\r\n')
 })
 
-test('a wrong user keeps a node from starting, and the error quotes no rule', () => {
+test('an invalid user prevents startup, and the error quotes no rule', () => {
   const errorOf = (text: string) => stageOf({ 'redis.conf': text }).node.state.users.startError
   assert.equal(errorOf('user a on\nuser b hunter2'), 'user 2 of the configuration: Syntax error')
   assert.match(errorOf('user a\nuser a')!, /defined twice/)
@@ -92,7 +93,7 @@ test('rules, users, the ACL log and used signatures have limits', () => {
   assert.deepEqual(found, ['new', 'unknown', 'new'])
 })
 
-test('until a node has heard the users, it admits only an administrator of its file from its own machine', () => {
+test('until a node has received the users, it admits only local connections by an administrator from its file', () => {
   const stage = stageOf({ 'redis.conf': 'requirepass top\nuser app on >p +get ~*' })
   const { session } = stage
   const { state } = stage.node
@@ -115,7 +116,7 @@ test('until a node has heard the users, it admits only an administrator of its f
   assert.equal(session.isClosing, true)
 })
 
-test('a certificate logs its client in as the user of its name, if that user is on', () => {
+test('a certificate authenticates its client as the user of the same name, if that user is enabled', () => {
   const { node, session } = stageOf({ 'redis.conf': 'requirepass top\nuser app on\nuser former off' })
   const loginOf = (certificateName: string): unknown[] => {
     Object.assign(session, { connection: { ...session.connection, certificateName } })
@@ -129,7 +130,7 @@ test('a certificate logs its client in as the user of its name, if that user is 
   ])
 })
 
-test('doctor names users without a password, and users that a restart of all nodes would undo', () => {
+test('doctor reports users without a password, and users that a full restart would revert', () => {
   const stage = stageOf({ 'redis.conf': 'user a on >p' })
   const { config, users } = stage.node.state
   const texts = (): string => String(weaknessesOf(config, users.facts).map(({ text }) => text))
@@ -141,7 +142,7 @@ test('doctor names users without a password, and users that a restart of all nod
   assert.doesNotMatch(texts(), /would undo/)
 })
 
-test('what the authenticator says about a refused AUTH does not count for the next one', () => {
+test("the authenticator's result for a refused AUTH does not carry over to the next one", () => {
   const stage = new NodeStage()
   stage.say('ACL', 'SETUSER', 'app', 'on', '+@all')
   const decisions: (() => void)[] = []

@@ -1,6 +1,6 @@
 /**
- * ACL [Table]: the command that shows and changes users. A change reaches all nodes, and needs a majority (mesh/users.ts). The
- * users themselves are in src/users.
+ * Implements the ACL command. Changes require a majority and are replicated to all nodes (mesh/users.ts). The user
+ * model is in src/users.
  */
 import { Args, replyEnd } from '../../../resp/index.ts'
 import { fromLatin1 } from '../../config/words.ts'
@@ -59,13 +59,13 @@ function writeTexts({ reply }: Call, texts: readonly string[]): void {
   for (const text of texts) reply.bulkText(text)
 }
 
-/** False: the error is replied. */
+/** Writes an error reply and returns false if the subcommand has more than one argument. */
 function hasOneArgumentAtMost({ args, reply }: Call): boolean {
   if (args.count > 3) reply.error(misusedSubcommand('ACL', args.text(1)))
   return args.count <= 3
 }
 
-/** `make` runs when a majority is in reach. `replyOf` gets the number of users that it has changed. */
+/** Runs `apply` once a majority is reachable. `replyOf` builds the reply from the number of users changed. */
 function change(call: Call, make: (nowMs: number) => UsersChange, replyOf: (count: number) => string): void {
   const { node, reply, session } = call
   if (node.userPeers !== null) return node.userPeers.change(session, make, replyOf, call.mayBlock)
@@ -208,7 +208,7 @@ function showLog(call: Call): void {
   runAtOtherNodes(call, start, youngest(count))
 }
 
-/** Merges the logs of all nodes. */
+/** Merges the logs of all nodes, keeping the newest `count` entries. */
 function youngest(count: number): Merge {
   const ageOf = (entry: Buffer): number =>
     Number(/.*\r\nage-seconds\r\n(?:,|\$\d+\r\n)([^\r]*)/s.exec(entry.toString('latin1'))?.[1])

@@ -1,6 +1,7 @@
 /**
- * Login [Machine]: AUTH and HELLO, and the requests that cannot be judged at once. Such a request is held and dispatched again:
- * while this node has not heard the users of its mesh, and while the authenticator of the program decides.
+ * Implements authentication for AUTH and HELLO, and defers requests that cannot be authorized yet. A request is held
+ * and redispatched if this node has not yet received the mesh's users, or if the application's authenticator has not
+ * yet returned.
  */
 import type { Args } from '../../../resp/index.ts'
 import { clientLine } from '../../session/client-line.ts'
@@ -19,17 +20,17 @@ import type { Call } from '../call.ts'
 import type { CommandRow } from '../command-row.ts'
 
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.'
-/** As long as a starting node parks a request for a key. */
+/** Matches how long a starting node holds requests for keys. */
 const WAIT_MS = 10_000
-/** Scripts wait for the PONG of one node before they start the next one, without which the first finds no mesh. */
+/** Startup scripts wait for a PONG before starting the next node, which the first node needs in order to form a mesh. */
 const NEED_NO_USERS = new Set(['ping', 'quit'])
 
-/** By session: the user that the authenticator has named, if any; null while it decides. */
+/** The authenticator's result per session: a user name, undefined if it refused, or null while pending. */
 const outcomes = new WeakMap<Session, string | undefined | null>()
-/** By session: when its request was held first. */
+/** When each session first had a request held. */
 const heldSinceMs = new WeakMap<Session, number>()
 
-/** Undefined: the request is no login, or it names no password. */
+/** Returns undefined unless the request is an AUTH or HELLO with a password. */
 function credentialsOf(session: Session, row: Pick<CommandRow, 'name'>, args: Args): Credentials | undefined {
   let at = row.name === 'auth' && args.count <= 3 ? args.count - 1 : 0
   for (let i = 2; row.name === 'hello' && i + 2 < args.count; i += 2) if (args.is(i, 'AUTH')) at = ++i + 1
@@ -38,7 +39,10 @@ function credentialsOf(session: Session, row: Pick<CommandRow, 'name'>, args: Ar
   return { user, password: args.text(at), address: session.connection.remoteAddress }
 }
 
-/** True: the request has to be held. A text: its error. `release` dispatches the held requests again. */
+/**
+ * Returns true to hold the request, false to run it, or an error message to refuse it. `release` redispatches held
+ * requests.
+ */
 export function mustWait(
   node: NodeState,
   session: Session,
@@ -57,11 +61,11 @@ export function mustWait(
     const refusal = rollCallError(node, given)
     if (refusal !== undefined) return refusal
     const nowMs = ports.monotonicUs() / 1000
-    // The later requests of a pipeline do not wait again.
+    // The deadline is per session, so later requests in a pipeline do not each wait again.
     if (!heldSinceMs.has(session)) heldSinceMs.set(session, nowMs)
     return nowMs - heldSinceMs.get(session)! < WAIT_MS || usersUnknown(node)
   }
-  // Inside a transaction no reply can wait.
+  // Replies cannot be deferred inside a transaction.
   if (!isWrong || authenticator === null || session.transaction !== null) return false
   if (outcomes.has(session)) return outcomes.get(session) === null
   outcomes.set(session, null)
@@ -72,7 +76,7 @@ export function mustWait(
   return true
 }
 
-/** Logs the session in by the AUTH or HELLO that runs. False: the error is replied. */
+/** Authenticates the session from the current AUTH or HELLO. On failure, writes the error reply and returns false. */
 export function logIn({ args, node, nowMs, reply, row, session }: Call): boolean {
   const given = credentialsOf(session, row, args)!
   const named = node.users.get(outcomes.get(session) ?? ' ')
@@ -87,7 +91,7 @@ export function logIn({ args, node, nowMs, reply, row, session }: Call): boolean
   return true
 }
 
-/** Call when AUTH or HELLO has run or was refused: an outcome is for one request. */
+/** Call after AUTH or HELLO has run or been refused. An authenticator result applies to one request only. */
 export function forgetOutcome(session: Session): void {
   outcomes.delete(session)
 }

@@ -1,9 +1,9 @@
 /**
- * Permissions [Rule]: decides if a user may send a request: first its command, then its keys, then its channels. Each way in has
- * its own words for a refusal, as in Redis 7.0.
+ * ACL permission checks: the command first, then its keys, then its channels. As in Redis 7.0, the error message
+ * depends on the context (plain request, EXEC or script).
  *
- * The coordinator checks a request, once. Only the commands of a script and of a transaction are checked where they run, so such a
- * request takes the rules of its user along (routing/forwarding/user-wrapper.ts).
+ * The coordinator checks each request once. Only commands inside a script or transaction are checked where they run, so
+ * those requests carry the user's ACL rules when forwarded (routing/forwarding/user-wrapper.ts).
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -21,14 +21,14 @@ import { ACL_CATEGORIES, categoriesOf } from '../documentation/command-info.ts'
 import { usesOfKey } from '../documentation/key-specs.ts'
 
 export interface Denial {
-  /** `BY`, `GET`: this option of SORT reads keys that the request does not name. */
+  /** `BY` and `GET` are the SORT options that read keys not listed in the request. */
   readonly reason: 'command' | 'key' | 'channel' | 'BY' | 'GET'
-  /** The argument that is refused. */
+  /** Index of the denied argument. */
   readonly at: number
 }
 
 const COMMAND_DENIED: Denial = { reason: 'command', at: 0 }
-/** The last channel among the arguments of these commands; -1: all arguments are channels. Anybody may unsubscribe. */
+/** Index of each command's last channel argument, or -1 if all arguments are channels. Unsubscribing is always allowed. */
 const LAST_CHANNEL: ReadonlyMap<string, number> = new Map([
   ['publish', 1],
   ['spublish', 1],
@@ -44,7 +44,7 @@ export function denialOf(call: Call, user: User, row: CommandRow, args: Args): D
   for (const selector of user.selectors) {
     const found = denialBy(selector, call, row, args)
     if (found === undefined) return user.bound === null ? undefined : denialOf(call, user.bound, row, args)
-    // The selector that came farthest explains the refusal best.
+    // Report the denial of the selector that accepted the most arguments; it is the most specific.
     if (found.at > denial.at) denial = found
   }
   return denial
@@ -114,7 +114,7 @@ export function sortError(option: string): string {
   return `ERR ${option} option of SORT denied due to insufficient ACL permissions.`
 }
 
-/** The error if the user of the session may not send this request. A refusal is noted for ACL LOG. */
+/** Returns an error message if the session's user may not run this request, and records the denial for ACL LOG. */
 export function refusalOf(
   call: Call,
   session: Session,
@@ -136,7 +136,7 @@ export function refusalOf(
   return ERRORS[way][reason].replace('%', row.fullName)
 }
 
-/** The table of commands as the rules of users name it. */
+/** Adapts the command table to the name and category lookups that ACL rules need. */
 export function commandNamesOf(table: CommandTable): CommandNames {
   const byName = new Map(table.byNumber.map((row) => [row.fullName, row]))
   const byCategory = new Map<string, number[]>()

@@ -1,7 +1,7 @@
 /**
- * Bit fields [Table]: treats a string as integers of any width at any offset. All operations of a request are read and
- * checked before the first one runs. Then the string is extended once, and each operation replies in turn. Arithmetic
- * uses BigInt and is exact, so an overflow is found by comparing.
+ * BITFIELD and BITFIELD_RO: access a string as integers of arbitrary width and offset. All operations are parsed and
+ * validated before the first one runs. The string is then grown once, and each operation appends its reply. Arithmetic
+ * uses BigInt, so a simple comparison detects overflow.
  */
 import type { Args } from '../../../resp/index.ts'
 import { TYPE_STRING } from '../../store/entry.ts'
@@ -55,7 +55,7 @@ function lastBitWritten(operations: readonly Operation[]): number {
   return last
 }
 
-/** Undefined: invalid, and the error is replied. */
+/** Writes an error reply and returns undefined if any operation is invalid. */
 function readOperations(call: Call): Operation[] | undefined {
   const args = call.args
   const operations: Operation[] = []
@@ -191,7 +191,7 @@ function currentValue(call: Call, ref: number, operation: Operation): bigint {
   return operation.isSigned ? BigInt.asIntN(operation.bits, value) : value
 }
 
-/** True without SET and INCRBY. Requests with unknown subcommands are refused and change nothing either. */
+/** True if the request has no SET or INCRBY. Unknown subcommands are rejected, so they change nothing either. */
 function onlyGets(args: Args): boolean {
   for (let i = 2; i < args.count; i += args.is(i, 'OVERFLOW') ? 2 : 3) {
     if (args.is(i, 'SET') || args.is(i, 'INCRBY')) return false

@@ -1,7 +1,7 @@
 /**
- * Bit commands [Table]: strings as bitmaps: single bits, counts and searches over ranges, and BITOP over several keys.
- * This file checks offsets and ranges; store/strings/bits.ts does the bit work. BITOP first computes the result in a
- * separate buffer, because its target may be one of its sources.
+ * Bitmap commands: SETBIT, GETBIT, BITCOUNT, BITPOS and BITOP. This file validates offsets and ranges; the bit
+ * manipulation is in store/strings/bits.ts. BITOP computes its result in a separate buffer because the destination may
+ * also be a source.
  */
 import { FLAG_RAW, TYPE_STRING } from '../../store/entry.ts'
 import { countBits, findBit } from '../../store/strings/bits.ts'
@@ -16,8 +16,8 @@ const BAD_OFFSET = 'ERR bit offset is not an integer or out of range'
 const HASH_SIGN = 35
 
 /**
- * The bit offset at argument i, or NaN; then the error is replied. With a `width`, `#n` means field n of that many
- * bits; a `width` of 0 does not allow `#n`.
+ * Parses the bit offset at argument i. Writes an error reply and returns NaN if invalid. If `width` is nonzero, `#n` is
+ * accepted and means n * width.
  */
 export function readBitOffset(call: Call, i: number, width: number): number {
   const { bytes, starts, ends } = call.args
@@ -75,7 +75,7 @@ function readUnit(call: Call, i: number): number {
   return call.args.is(i, 'BIT') ? 1 : call.args.is(i, 'BYTE') ? 0 : -1
 }
 
-/** The first index of a range over `total` units; negative indexes count from the end. */
+/** Resolves a negative index relative to the end, clamping at 0. */
 function fromFront(index: number, total: number): number {
   return index < 0 ? Math.max(0, total + index) : index
 }
@@ -133,13 +133,13 @@ function bitpos(call: Call): void {
   const first = count > 3 ? call.integer(3) : 0
   const unit = count === 6 ? readUnit(call, 5) : 0
   const last = count > 4 ? call.integer(4) : -1
-  // Redis checks in this order, which decides the error of a request with several mistakes.
+  // Validate in the same order as Redis, so a request with several invalid arguments gets the same error.
   if (count > 6 || (!Number.isNaN(first) && unit === -1)) call.reply.error(SYNTAX_ERROR)
   else if (Number.isNaN(first) || Number.isNaN(last)) call.reply.error(NOT_AN_INTEGER)
   else call.reply.integer(searchRange(call, ref, bit, first, last, unit === 1 ? 1 : 8, count > 4))
 }
 
-/** Without an explicit end, the string counts as followed by endless zeros. */
+/** Without an explicit end, the string is treated as zero-padded on the right. */
 function searchRange(
   call: Call,
   ref: number,
@@ -189,11 +189,11 @@ function bitop(call: Call): void {
   call.reply.integer(length)
 }
 
-/** Shorter strings and missing keys count as padded with zeros. */
+/** Shorter strings and missing keys are treated as zero-padded. */
 function combine(call: Call, operation: Operation, length: number): Buffer {
   const result = Buffer.alloc(length)
   const first = bytesOf(call, call.peek(3))
-  /** The bits that several sources have. */
+  /** Bits set in more than one source. */
   const repeated = Buffer.alloc(operation === 'ONE' ? length : 0)
   if (!comparesWithFirst(operation)) first.copy(result)
   for (const ref of otherSources(call, operation)) {
@@ -218,7 +218,10 @@ function combine(call: Call, operation: Operation, length: number): Buffer {
   return result
 }
 
-/** The sources after the first, without repetitions that cannot change the result. So the size of the data bounds the work. */
+/**
+ * Returns the sources after the first, dropping duplicates that cannot affect the result, so the work is bounded by the
+ * data size.
+ */
 function otherSources(call: Call, operation: Operation): number[] {
   const counts = new Map<number, number>()
   for (let i = 4; i < call.args.count; i++) {

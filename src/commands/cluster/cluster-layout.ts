@@ -1,7 +1,7 @@
 /**
- * Cluster layout [Rule]: describes the mesh as Redis Cluster does, where a node is either a primary with slots or the
- * replica of one primary. Here a node can be both, slot by slot. A node that is primary of any slot is shown as a
- * primary; a node with copies only is shown as the replica of the first primary whose slots it copies.
+ * Maps the mesh onto the Redis Cluster model, where a node is either a primary with slots or a replica of one primary.
+ * Mesh roles are per slot, so a node that is primary of any slot is reported as a primary. A node that only holds
+ * copies is reported as a replica of the first primary whose slots it replicates.
  */
 import type { MeshInterface, MeshNode } from '../../session/mesh-interface.ts'
 
@@ -11,13 +11,13 @@ export interface Part {
   readonly slots: number[]
   /** The nodes that hold copies of any of these slots, as indices. */
   readonly replicas: number[]
-  /** The primary this node is shown as a replica of, as an index. NOBODY for primaries and for nodes without copies. */
+  /** Index of the node reported as this node's primary. NO_NODE for primaries and for nodes that hold no copies. */
   replicaOf: number
 }
 
 export const NOBODY = -1
 
-/** One part per node, in the order of `mesh.nodes()`. */
+/** Returns one entry per node, in the order of `mesh.nodes()`. */
 export function layoutOf(mesh: MeshInterface): Part[] {
   const parts = mesh.nodes().map((node): Part => ({ node, slots: [], replicas: [], replicaOf: NOBODY }))
   for (const { first, last, owners } of mesh.ranges()) {

@@ -1,7 +1,7 @@
 /**
- * Cluster [Table]: CLUSTER, and the connection commands READONLY, READWRITE and ASKING. They describe the mesh in the
- * terms of Redis Cluster, so that cluster-aware clients find the primary of every key. Plain clients need none of this:
- * any node serves any key. The ring places slots, so sub-commands that place slots by hand are refused.
+ * CLUSTER, READONLY, READWRITE and ASKING. These present the mesh as a Redis Cluster so that cluster-aware clients can
+ * find each key's primary. Other clients do not need them, since any node serves any key. Slots are assigned by the
+ * ring, so subcommands for manual slot assignment are rejected.
  */
 
 import type { ReplyWriter } from '../../../resp/index.ts'
@@ -94,7 +94,7 @@ function myShardId(call: Call): void {
   call.reply.bulkText(hexIdOf(primary.node.id))
 }
 
-/** The index of the node whose id is argument i, or NOBODY; then the error is replied. */
+/** Returns the index of the node whose id is argument i. Writes an error reply and returns NO_NODE if unknown. */
 function findNode(call: Call, i: number): number {
   const id = call.args.text(i)
   const found = call.node.mesh.nodes().findIndex((node: MeshNode) => node.id === id)
@@ -120,7 +120,6 @@ function countFailureReports(call: Call): void {
   if (findNode(call, 2) !== NOBODY) reply.integer(node.mesh.failureReports(args.text(2)) ?? 0)
 }
 
-/** OK if the request is done or has begun, else the error. */
 function answer(call: Call, refusal: string | undefined): void {
   if (refusal === undefined) call.reply.ok()
   else call.reply.error(refusal)
@@ -155,7 +154,7 @@ function isPort(port: number): boolean {
 function forget(call: Call): void {
   const { args, node, reply } = call
   const id = args.text(2).split('\0')[0]!
-  // The node may have been removed already: FORGET then gives up the data that only that node may have.
+  // The node may already have been removed. FORGET then abandons any data that only that node holds.
   const isSelf = node.mesh.nodes().some((one: MeshNode) => one.isSelf && one.id === id)
   if (isSelf) reply.error("ERR I tried hard but I can't forget myself...")
   else answer(call, node.mesh.forget(id))
@@ -169,7 +168,7 @@ function reset(call: Call): void {
   if (takesOneOf(call, 'HARD', 'SOFT')) answer(call, call.node.mesh.leave())
 }
 
-/** True if there is at most one argument and it is one of the two words. Otherwise the error is replied. */
+/** Accepts no option, or exactly one of `first` and `second`. Otherwise writes an error reply and returns false. */
 function takesOneOf(call: Call, first: string, second: string): boolean {
   const { args, reply } = call
   if (args.count > 3) reply.error(misusedSubcommand('CLUSTER', args.text(1)))
@@ -178,7 +177,7 @@ function takesOneOf(call: Call, first: string, second: string): boolean {
   return false
 }
 
-/** This node may serve reads of this connection from its own copies. */
+/** Allows this node to serve the connection's reads from its local copies. */
 function readonly(call: Call): void {
   call.session.isReadonly = true
   call.reply.ok()
@@ -189,20 +188,20 @@ function readwrite(call: Call): void {
   call.reply.ok()
 }
 
-/** This mesh never redirects with -ASK: slots move without the help of clients. */
+/** No-op: slot migration is transparent to clients, so the mesh never sends -ASK. */
 function asking(call: Call): void {
   call.reply.ok()
 }
 
-// The text replies of CLUSTER: one line per node for NODES and REPLICAS, and the fields of INFO, in the order and by the names of
-// Redis 7.0. Epochs order claims to slots in Redis; here they show the age order of nodes.
+// Text replies of CLUSTER NODES, REPLICAS and INFO, with the field names and order of Redis 7.0. In Redis, epochs order
+// slot claims; here they reflect the order in which nodes joined.
 
 function nodesText(mesh: MeshInterface, session: Session): string {
   const parts = layoutOf(mesh)
   return parts.map((part) => `${nodeLine(parts, part, part.replicaOf, session)}\n`).join('')
 }
 
-/** The replicas of the node at index `primary`; undefined if that node is no primary. */
+/** Returns one line per replica of the node at index `primary`, or undefined if that node is not a primary. */
 function replicaLines(mesh: MeshInterface, primary: number, session: Session): string[] | undefined {
   const parts = layoutOf(mesh)
   const { replicas, replicaOf } = parts[primary]!
@@ -282,7 +281,7 @@ function handOffLines(mesh: MeshInterface): string[] {
   ]
 }
 
-/** Only message kinds that occurred have a line; the total always has one. */
+/** Omits message kinds with a zero count. The total is always included. */
 function messageLines(mesh: MeshInterface, direction: 'sent' | 'received'): string[] {
   let total = 0
   const lines: string[] = []
@@ -294,8 +293,8 @@ function messageLines(mesh: MeshInterface, direction: 'sent' | 'received'): stri
   return [...lines, `cluster_stats_messages_${direction}:${total}`]
 }
 
-// The CLUSTER replies made of lists and maps: SLOTS by range, SHARDS by primary, and LINKS. Lists of additional addresses are
-// empty, not nil, because clients iterate over them.
+// Structured replies of CLUSTER SLOTS, SHARDS and LINKS. Lists of additional addresses are empty rather than nil
+// because clients iterate over them.
 
 function writeSlots(reply: ReplyWriter, mesh: MeshInterface, session: Session): void {
   const nodes = mesh.nodes()
@@ -345,7 +344,7 @@ function writeShards(reply: ReplyWriter, mesh: MeshInterface, session: Session):
   }
 }
 
-/** The words of Redis 7.0. A suspected node counts as online. */
+/** Health values as named by Redis 7.0. A suspect node is reported as online. */
 const HEALTH_WORDS: Readonly<Record<NodeHealth, string>> = {
   online: 'online',
   suspect: 'online',
@@ -392,8 +391,8 @@ function writeInteger(reply: ReplyWriter, name: string, value: number): void {
   reply.integer(value)
 }
 
-// The sub-commands of CLUSTER about keys and their slots. They see the keys of the session's database that this node holds. An
-// expired key counts until it is removed, as in Redis.
+// CLUSTER subcommands for keys and slots. They only see local keys in the session's database. As in Redis, an expired
+// key is counted until it is removed.
 
 const HASH_RANGE_END = 0
 const PORTION = 512
@@ -462,8 +461,8 @@ function isOnlyDatabase(call: Call): boolean {
   return call.space.keyCount.every((count, database) => count === 0 || database === call.database)
 }
 
-// The sub-commands of CLUSTER that assemble a Redis Cluster by hand. In a mesh the ring places slots and gossip agrees on
-// members, so each of them is refused with the reason, after its arity check.
+// CLUSTER subcommands for manual cluster setup. In a mesh, the ring assigns slots and gossip manages membership, so
+// each is rejected with an explanation after the arity check.
 
 const PLACED = 'slots are assigned by the hash ring, based on the known nodes and their weights'
 const AGREED = 'the nodes agree on epochs by gossip'

@@ -1,11 +1,11 @@
 /**
- * Sentinel [Table]: the SENTINEL sub-commands by which clients find the primary to connect to. Any node serves any key,
- * so each node names itself, whatever master name the client asks for. A node that is leaving names one that stays.
- * When a node fails, its clients ask the next address of their list. With `placement together` a node names the one
- * primary while that is healthy, so that no request is forwarded.
+ * The SENTINEL subcommands that clients use to discover the primary. Any node serves any key, so each node returns its
+ * own address regardless of the requested master name. A leaving node returns a node that is staying. When a node
+ * fails, its clients try the next address in their list. In single-primary mode, nodes return the primary while it is
+ * healthy, which avoids forwarding.
  *
- * The other nodes are listed as sentinels, so that clients learn their addresses. None is listed as a replica, because
- * clients expect replicas to refuse writes.
+ * The other nodes are listed as sentinels so that clients learn their addresses. None is listed as a replica, because
+ * clients expect replicas to reject writes.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { hostOf, portOf } from '../../session/announced-address.ts'
@@ -61,10 +61,10 @@ function master(call: Call): void {
   writeInstance(call, primaryOf(call), call.args.text(2), 'master')
 }
 
-/** The request has no name in it: the client looks for its own in the reply. */
+/** The request carries no master name; the client searches the reply for the one it is configured with. */
 function masters(call: Call): void {
   const names = call.node.config.words('sentinel-master-names')
-  // RedisInsight takes any server that replies with a list for a sentinel.
+  // RedisInsight treats any server that replies with a list as a sentinel.
   if (names.length === 0)
     return call.reply.error('ERR no master name is configured: set sentinel-master-names')
   call.reply.array(names.length)

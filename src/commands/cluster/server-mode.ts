@@ -1,28 +1,31 @@
 /**
- * Server mode [Rule]: what clients are told that look at the server to choose between one Redis and a cluster. In cluster mode
- * they refuse MGET, transactions and databases by themselves, so they must see one Redis unless `cluster-enabled` is set. Cluster
- * clients must work all the same. docs/use/clients.md says which client reads what.
+ * Decides whether the server reports itself as standalone or as a cluster. Clients that auto-detect cluster mode reject
+ * MGET, transactions and multiple databases on their side, so they must see a standalone server unless
+ * `cluster-enabled` is set. Cluster clients must still work. docs/use/clients.md lists what each client checks.
  */
 import type { Call } from '../call.ts'
 
-/** The first words are those of Redis. */
+/** Starts with the same text as the Redis error. */
 const NO_CLUSTER =
   'ERR This instance has cluster support disabled for StackExchange.Redis: start the nodes with cluster-enabled yes'
 
-/** For `redis_mode` of INFO, and `mode` of HELLO. */
+/** The value of `redis_mode` in INFO and `mode` in HELLO. */
 export function modeOf({ node }: Call): 'cluster' | 'standalone' {
   return node.config.is('cluster-enabled') ? 'cluster' : 'standalone'
 }
 
 /**
- * redis-cli --cluster and redis-py 4 need `cluster_enabled:1`, and send INFO without a section. redis-commander needs 0, and names
- * the section.
+ * redis-cli --cluster and redis-py 4 need `cluster_enabled:1` and send INFO without a section. redis-commander needs 0
+ * and requests the section explicitly.
  */
 export function clusterLines(call: Call): string[] {
   return [`cluster_enabled:${Number(modeOf(call) === 'cluster' || call.args.count === 1)}`]
 }
 
-/** StackExchange.Redis takes any server that describes its nodes for a cluster, whatever INFO says. True: the error is replied. */
+/**
+ * StackExchange.Redis treats any server that lists its nodes as a cluster, regardless of INFO. For that client in
+ * standalone mode, writes an error reply and returns true.
+ */
 export function hidesNodes(call: Call): boolean {
   const { libName, name } = call.session
   const isHidden =

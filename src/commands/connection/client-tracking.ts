@@ -1,4 +1,7 @@
-/** Client tracking [Table]: the sub-commands of CLIENT for caches in clients, and which keys of a request count (session/tracking.ts). */
+/**
+ * The CLIENT subcommands for client-side caching, and the selection of which keys in a request to track
+ * (session/tracking.ts).
+ */
 import type { Args } from '../../../resp/index.ts'
 import type { Session, Tracker } from '../../session/session.ts'
 import type { Transaction } from '../../session/transaction.ts'
@@ -7,7 +10,7 @@ import type { Call } from '../call.ts'
 import { type Command, LOADING, NOSCRIPT, READONLY, STALE } from '../command.ts'
 import type { CommandRow } from '../command-row.ts'
 
-/** Each change of a key is looked up once for each length that some prefix has. */
+/** Bounded because every key change costs one lookup per distinct prefix length. */
 export const PREFIXES_MAX = 1024
 export const PREFIX_BYTES_MAX = 1024
 const TOO_MANY = `ERR a client can have ${PREFIXES_MAX} prefixes of ${PREFIX_BYTES_MAX} bytes at most`
@@ -23,14 +26,17 @@ interface Options {
 
 const positions: number[] = []
 
-/** The request has run here, for a client that tracks keys. */
+/** Tracks the keys read by a request that ran locally. The client must have tracking enabled. */
 export function trackRead(call: Call, session: Session, row: CommandRow, args: Args): void {
   if ((row.flags & READONLY) === 0 || row.script !== undefined || !session.tracker!.notesReads) return
   row.keysOf(call, args, positions)
   for (const at of positions) call.node.tracking.onRead(session, args.text(at))
 }
 
-/** The request runs at another node. It is not known here which keys a script reads or writes, so all that it names count. */
+/**
+ * Tracks the keys of a forwarded request. This node cannot know which keys a script accesses, so all its declared keys
+ * are tracked.
+ */
 export function trackForwarded(
   call: Call,
   session: Session,
@@ -53,7 +59,10 @@ export function trackForwarded(
   }
 }
 
-/** CLIENT CACHING holds for the next request or transaction that is not CLIENT. If that has to wait, its keys are rather noted than not. */
+/**
+ * CLIENT CACHING applies to the next non-CLIENT request or transaction. If that request blocks, err on the side of
+ * tracking its keys.
+ */
 export function endCaching({ isBlocked, tracker, transaction }: Session, row: CommandRow | null): void {
   if (transaction === null && !row?.fullName.startsWith('client|'))
     tracker!.isOpted &&= isBlocked && tracker!.mode === 'optin'
@@ -79,7 +88,10 @@ function tracking(call: Call): void {
   reply.ok()
 }
 
-/** The reply promises that each later write is noticed. Without the wait, the first message would invalidate all keys. */
+/**
+ * Defers the reply until this node has subscribed to its peers, because OK guarantees an invalidation for every later
+ * write. Without the wait, the first message would invalidate all keys.
+ */
 function beginInMesh(call: Call, options: Options, isElsewhere: boolean): void {
   const { node, session } = call
   const { connection } = session
@@ -94,7 +106,8 @@ function beginInMesh(call: Call, options: Options, isElsewhere: boolean): void {
   const subscribe = (peerId?: string): void => peers.subscribe(() => finish(peerId))
   const start = (): void => (isElsewhere ? peers.findClient(options.redirectId!, subscribe) : subscribe())
   connection.hold()
-  // The names of its own writes may follow their replies. NOLOOP must not hide those of earlier writes.
+  // Invalidations for the client's own writes can arrive after the replies. Catch up first so that NOLOOP does not
+  // suppress those of earlier writes.
   if (options.switches.has('NOLOOP') && session.tracker?.skipsOwn === false) peers.catchUp(start)
   else start()
 }

@@ -1,6 +1,6 @@
 /**
- * Client [Table]: CLIENT and its sub-commands, which read or change the client's own connection or others. PAUSE only sets the
- * node's state; dispatch then holds requests back. Those about other clients act on all nodes (mesh-scope.ts).
+ * CLIENT and its subcommands. PAUSE only sets node state; the dispatcher does the actual holding of requests.
+ * Subcommands that target other clients run on all nodes (mesh-scope.ts).
  */
 
 import type { Args, ReplyWriter } from '../../../resp/index.ts'
@@ -15,15 +15,16 @@ import { misusedSubcommand, writeHelp } from '../help-lines.ts'
 import { addUp, isAtAllNodes, runAtOtherNodes } from '../mesh-scope.ts'
 import { trackingSubcommands } from './client-tracking.ts'
 
-/** As in Redis, a pause whose end overflows int64 milliseconds ends at once. */
+/** As in Redis, a pause whose deadline overflows int64 milliseconds ends immediately. */
 const LAST_MS = 2 ** 63
 /**
- * In a pause of all nodes, each holds its own clients. What they have forwarded by then still runs, or it would time out. After
- * this time a forwarded request comes from a node that has missed the pause, and is held.
+ * In a mesh-wide pause, each node holds its own clients' requests. Requests already forwarded must still run, or they
+ * would time out. After this grace period, a forwarded request is assumed to come from a node that missed the pause,
+ * and is held.
  */
 const UNDER_WAY_MS = 1000
 const NEEDS_RESP3 = 'ERR maintenance notifications need RESP3: send HELLO 3 first'
-/** A node has the same address from inside and outside. */
+/** A node's internal and external addresses are the same. */
 const MOVING_ENDPOINTS = new Map<string, MovingEndpoint>([
   ['internal-ip', 'address'],
   ['external-ip', 'address'],
@@ -69,7 +70,7 @@ function setInfo(call: Call): void {
   reply.ok()
 }
 
-/** True for ON, false for OFF. Undefined for anything else; then the error is replied. */
+/** Returns true for ON and false for OFF. Otherwise writes a syntax error and returns undefined. */
 function readSwitch(call: Call): boolean | undefined {
   if (call.args.is(2, 'ON')) return true
   if (call.args.is(2, 'OFF')) return false
@@ -92,8 +93,9 @@ function noTouch(call: Call): void {
 }
 
 /**
- * CLIENT MAINT_NOTIFICATIONS ON|OFF [moving-endpoint-type type], as in Redis Cloud and Redis Software. UNBLOCK is ours: with it
- * a client needs no right to CLIENT UNBLOCK to end its own blocking command after the notice.
+ * CLIENT MAINT_NOTIFICATIONS ON|OFF [moving-endpoint-type type], as in Redis Cloud and Redis Software. UNBLOCK is our
+ * extension: it ends the client's blocking command after the notification, without requiring permission for CLIENT
+ * UNBLOCK.
  */
 function maintNotifications(call: Call): void {
   const { args, node, reply, session } = call
@@ -222,8 +224,8 @@ function help(call: Call): void {
   ])
 }
 
-// The sub-commands of CLIENT that read or change other clients: LIST, INFO, KILL, UNBLOCK. A killed client is removed from all
-// registries at once, so that nothing is sent to it while its connection closes.
+// CLIENT LIST, INFO, KILL and UNBLOCK. A killed client is removed from all registries immediately, so nothing is sent
+// to it while its connection closes.
 
 const BAD_ID = 'ERR client-id should be greater than 0'
 
@@ -321,7 +323,7 @@ function kill(call: Call): void {
   for (const victim of victims) disconnect(node, victim, victim === session)
 }
 
-/** The OK of a node that has the client, or else the error of this node. */
+/** Picks the OK from the node that had the client, or else the local error. */
 function keepLast(replies: readonly Buffer[], merged: ReplyWriter): void {
   const last = replies.at(-1)!
   merged.raw(last, 0, last.length)
@@ -391,8 +393,8 @@ const NAME_LENGTH_MAX = 65536
 export const BAD_CLIENT_NAME = 'ERR Client names cannot contain spaces, newlines or special characters.'
 
 /**
- * Checks the names given to CLIENT SETNAME, CLIENT SETINFO and HELLO: printable ASCII without spaces, because CLIENT LIST prints
- * names in lines of `field=value` words.
+ * Validates names for CLIENT SETNAME, CLIENT SETINFO and HELLO. Only printable ASCII without spaces is allowed, because
+ * CLIENT LIST prints space-separated `field=value` pairs.
  */
 export function isName(args: Args, i: number): boolean {
   if (args.length(i) > NAME_LENGTH_MAX) return false

@@ -1,4 +1,6 @@
-/** Connection [Table]: the commands about the connection itself: AUTH, HELLO, SELECT, PING, ECHO, RESET and QUIT. */
+/**
+ * Connection commands: AUTH, HELLO, SELECT, PING, ECHO, RESET and QUIT.
+ */
 import type { Config } from '../../config/index.ts'
 import { REDIS_VERSION } from '../../config/version.ts'
 import { useConfiguredLevels } from '../../session/consistency.ts'
@@ -141,7 +143,7 @@ function quit(call: Call): void {
   call.session.connection.closeAfterFlush()
 }
 
-/** Restores the connection's initial state. As in Redis, only NO-EVICT stays. */
+/** Restores the connection's initial state. As in Redis, only NO-EVICT is preserved. */
 function reset(call: Call): void {
   const { node, reply, session } = call
   node.monitors.remove(session)

@@ -1,4 +1,6 @@
-/** Monitor [Table]: MONITOR: shows every request of the mesh to this connection. The node's Monitors write the lines. */
+/**
+ * MONITOR: streams every request in the mesh to this connection. The output is produced by `Monitors`.
+ */
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { replyWhenCounted } from '../mesh-scope.ts'

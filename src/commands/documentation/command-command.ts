@@ -1,4 +1,6 @@
-/** Command command [Table]: COMMAND and its sub-commands: describes the table of commands to clients. */
+/**
+ * COMMAND and its subcommands, which expose the command table to clients.
+ */
 import { Args } from '../../../resp/index.ts'
 import { matchesName } from '../../config/glob.ts'
 import { readInteger, SYNTAX_ERROR } from '../arguments.ts'
@@ -128,7 +130,10 @@ function writeArgument(call: Call, i: number): void {
   call.reply.bulk(args.bytes, args.starts[i]!, args.ends[i]!)
 }
 
-/** The keys of the request after the sub-command's name; undefined if an error was replied. */
+/**
+ * Returns the keys of the request that follows the subcommand name. Writes an error reply and returns undefined if it
+ * is invalid.
+ */
 function inquire(call: Call): UsedKey[] | undefined {
   const { args, reply } = call
   const inner = new Args()
@@ -155,7 +160,7 @@ function help(call: Call): void {
 }
 
 interface UsedKey {
-  /** Argument number. */
+  /** Argument index. */
   readonly at: number
   readonly uses: readonly string[]
 }
@@ -167,12 +172,12 @@ function hasKeys(row: CommandRow): boolean {
 }
 
 /**
- * Which arguments of a request are keys, and what the command does to each, for COMMAND GETKEYS and GETKEYSANDFLAGS. The keys
- * need not exist. The keys of `call.args`, read as a request of this row; undefined if the arguments are invalid.
+ * Returns the key arguments in `call.args` and their access flags, for COMMAND GETKEYS and GETKEYSANDFLAGS. The keys
+ * need not exist. Returns undefined if the arguments are invalid.
  */
 function keyPositions(call: Call, row: CommandRow): UsedKey[] | undefined {
   const specs = keySpecsOf(row)
-  // The keywords of GEORADIUS and MIGRATE may be missing, or be the names of keys.
+  // The keywords of GEORADIUS and MIGRATE may be absent or collide with key names.
   if (specs.some(({ keyword = 'STREAMS', kind }) => kind === 'unknown' || keyword !== 'STREAMS'))
     return foundByReading(call, row)
   const found: UsedKey[] = []

@@ -1,6 +1,5 @@
 /**
- * Command docs [Rule]: writes a row as COMMAND DOCS describes it to people and to redis-cli: summary, version,
- * complexity and arguments.
+ * Writes a command's COMMAND DOCS entry (summary, version, complexity and arguments), as used by redis-cli.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import type { CommandRow } from '../command-row.ts'
@@ -165,7 +164,7 @@ const INTEGERS = new Set([
 const DOUBLES = new Set(['score', 'weight', 'timeout'])
 const TIMES = new Set(['unix-time-seconds', 'unix-time-milliseconds'])
 
-/** Arguments with another type in some commands, as `command argument`. */
+/** Per-command overrides of argument types, keyed by `command argument`. */
 const EXCEPTIONS: ReadonlyMap<string, ArgumentType> = new Map([
   ...exceptions('integer', 'increment', 'incrby hincrby zincrby bitfield'),
   ...exceptions('double', 'increment', 'incrbyfloat hincrbyfloat'),
@@ -184,8 +183,8 @@ function exceptions(type: ArgumentType, word: string, commands: string): [string
 }
 
 /**
- * Parses a row's syntax line, `key [NX|XX] [EX seconds|PX milliseconds] value [value ...]`, into the tree of arguments for
- * COMMAND DOCS. The name of an argument determines its type. `command` is the full name of the row with this syntax line.
+ * Parses a syntax line such as `key [NX|XX] [EX seconds|PX milliseconds] value [value ...]` into the argument tree for
+ * COMMAND DOCS. Argument types are inferred from their names. `command` is the command's full name.
  */
 export function parseSyntax(syntax: string, command: string): ArgumentDocs[] {
   const pieces = syntax.match(/\.\.\.|[[\]|]|[^\s[\]|]+/g) ?? []
@@ -223,7 +222,10 @@ class SyntaxReader {
     }
   }
 
-  /** `[...]`: repeats the argument before it if it ends in dots, else it is optional. */
+  /**
+   * Parses a bracketed group: a repetition of the preceding argument if it ends in `...`, otherwise an optional
+   * argument.
+   */
   #bracket(found: ArgumentDocs[]): void {
     const end = this.#closing(this.#at)
     if (this.#pieces[end - 1] !== '...') {
@@ -249,7 +251,7 @@ class SyntaxReader {
     })
   }
 
-  /** True if the pieces just before this bracket are the ones repeated in it. */
+  /** True if the lexemes just before this bracket equal those repeated inside it. */
   #endsWith(repeated: readonly string[]): boolean {
     const start = this.#at - repeated.length
     return start >= 0 && repeated.every((piece, i) => this.#pieces[start + i] === piece)

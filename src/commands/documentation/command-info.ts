@@ -1,6 +1,6 @@
 /**
- * Command info [Rule]: writes a row as COMMAND INFO describes it: name, arity, flags, key positions, ACL categories,
- * tips, key specs and sub-commands.
+ * Writes a command's COMMAND INFO entry: name, arity, flags, key positions, ACL categories, tips, key specs and
+ * subcommands.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import {
@@ -47,7 +47,7 @@ function flagNames(flags: number): string[] {
   return FLAG_NAMES.filter((_, bit) => (flags & ~MAY_REPLICATE & (1 << bit)) !== 0)
 }
 
-/** Replies a set of status strings, the form of flags and categories. */
+/** Writes a set of simple strings, the format used for flags and categories. */
 export function writeWords(reply: ReplyWriter, words: readonly string[]): void {
   reply.set(words.length)
   for (const word of words) reply.status(word)
@@ -153,7 +153,7 @@ const OF_FLAGS: readonly (readonly [flag: number, categories: readonly string[]]
 ]
 
 /**
- * Derives the categories of a row as Redis does: from its flags, its group, and the categories it declares. A container without
+ * Derives a command's ACL categories as Redis does, from its flags, group and declared categories. A container without
  * its own handler gets no category from its group.
  */
 export function categoriesOf(row: CommandRow): string[] {
@@ -164,7 +164,7 @@ export function categoriesOf(row: CommandRow): string[] {
   for (const [flag, categories] of OF_FLAGS) {
     if ((row.flags & flag) !== 0) for (const category of categories) found.add(category)
   }
-  // A user who may read keys may not run scripts for that reason alone.
+  // +@read alone must not grant permission to run scripts.
   if (row.group === 'scripting') found.delete('read')
   found.add((row.flags & FAST) === 0 ? 'slow' : 'fast')
   return ACL_CATEGORIES.filter((category) => found.has(category))

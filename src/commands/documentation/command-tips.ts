@@ -1,6 +1,5 @@
 /**
- * Command tips [Table]: the tips that COMMAND gives to clients and proxies besides the flags, in Redis' words, and the
- * replacements of deprecated commands.
+ * The Redis command tips that COMMAND reports to clients and proxies, and the replacements for deprecated commands.
  */
 const LINES: readonly (readonly [tip: string, names: string])[] = [
   [

@@ -1,11 +1,16 @@
 /**
- * Key specs [Table]: where the keys of each command are and how the command uses them, in the words of Redis' COMMAND.
+ * Redis key specs for COMMAND: where each command's keys are and how they are accessed.
  *
- * A line has a list of specs, `place use use ...`, and the commands they apply to. Places: `1` argument 1, `1..-2` up
- * to the last but one, `1..1` argument 1 and one more, `1..-1/2` every second one, `2#` the keys after argument 2,
- * which is their number, `4>STREAMS` the keys after that keyword, which is searched from argument 4
- * on, `?` unknown without reading the arguments. A command that is not listed gets its specs from
- * the key range of its row.
+ * Each table line pairs a list of specs, written `position flag flag ...`, with the commands they apply to. Positions:
+ * - `1`: argument 1
+ * - `1..-2`: argument 1 through the second-to-last
+ * - `1..1`: argument 1 and one more
+ * - `1..-1/2`: every second argument
+ * - `2#`: argument 2 is the key count, and the keys follow it
+ * - `4>STREAMS`: the keys follow this keyword, searched for from argument 4
+ * - `?`: unknown without parsing the arguments
+ *
+ * Unlisted commands derive their key specs from the key range in their definition.
  */
 import type { Args } from '../../../resp/index.ts'
 import { READONLY } from '../command.ts'
@@ -18,7 +23,7 @@ export interface KeySpec {
   /** The last key, as Redis counts it: relative to the first key, or negative from the end. */
   readonly last: number
   readonly step: number
-  /** The keys follow this word; `index` is where the search for it begins. */
+  /** The keyword that precedes the keys. The search for it starts at `index`. */
   readonly keyword?: string
   readonly uses: readonly string[]
   readonly notes: string | undefined
@@ -142,7 +147,7 @@ export function keySpecsOf(row: CommandRow): readonly KeySpec[] {
   return [{ kind: 'unknown', index: 0, last: 0, step: 1, uses, notes: undefined }]
 }
 
-/** What a request does to its key number `i`. The first key has the first spec, all later keys have the last one. */
+/** Returns the access flags of the request's i-th key. The first key uses the first spec; all others use the last. */
 export function usesOfKey(row: CommandRow, args: Args, i: number): readonly string[] {
   const { uses } = keySpecsOf(row).at(i === 0 ? 0 : -1)!
   return uses.includes('variable_flags') ? usesInCall(args, row) : uses

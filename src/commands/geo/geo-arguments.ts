@@ -1,4 +1,6 @@
-/** Geo arguments [Rule]: reads coordinates and units, and writes coordinates and distances, in the forms of Redis 7.0. */
+/**
+ * Parses and formats coordinates, units and distances as Redis 7.0 does.
+ */
 import { decimalWidth, type ReplyWriter, writeDecimal } from '../../../resp/index.ts'
 import { findMember, scoreOf } from '../../store/sorted-sets/sorted-set.ts'
 import { NOT_A_FLOAT } from '../arguments.ts'
@@ -8,7 +10,7 @@ import { LATITUDE_MAX, LONGITUDE_MAX, type Place } from './geohash.ts'
 const digits = Buffer.alloc(32)
 const POINT = 46
 
-/** Reads the longitude at argument i, and the latitude behind it. False: the error is replied. */
+/** Parses a longitude and latitude starting at argument i. Writes an error reply and returns false if invalid. */
 export function readPlace(call: Call, i: number, into: Place): boolean {
   const longitude = call.float(i)
   const latitude = call.float(i + 1)
@@ -24,7 +26,7 @@ export function readPlace(call: Call, i: number, into: Place): boolean {
   return false
 }
 
-/** As printf's %f. */
+/** Equivalent to printf's %f. */
 function sixPlaces(value: number): string {
   if (!Number.isFinite(value)) return value < 0 ? '-inf' : 'inf'
   return Math.abs(value) >= 1e21
@@ -32,14 +34,14 @@ function sixPlaces(value: number): string {
     : (Object.is(value, -0) ? '-' : '') + value.toFixed(6)
 }
 
-/** The place of the member at argument i. False: there is no such member, or no key (0). */
+/** Looks up the position of the member at argument i. Returns false if the member or the key (`ref` 0) does not exist. */
 export function findPlace({ args, space }: Call, ref: number, i: number, into: Place): boolean {
   const element = ref === 0 ? 0 : findMember(space, ref, args.bytes, args.starts[i]!, args.ends[i]!)
   if (element !== 0) into.setScore(scoreOf(space, ref, element))
   return element !== 0
 }
 
-/** The metres of the unit at argument i; 0: the error is replied. */
+/** Returns meters per unit for argument i. Writes an error reply and returns 0 if the unit is unknown. */
 export function readUnit({ args, reply }: Call, i: number): number {
   if (args.is(i, 'M')) return 1
   if (args.is(i, 'KM')) return 1000
@@ -55,10 +57,10 @@ export function writePlace(reply: ReplyWriter, { latitude, longitude }: Place): 
   reply.doubleText(latitude.toFixed(17).replace(/\.?0+$/, ''))
 }
 
-/** With four decimal places. */
+/** Writes the distance with four decimal places. */
 export function writeDistance(reply: ReplyWriter, distance: number): void {
   const scaled = distance * 10_000
-  // Near a half, the product may have been rounded to the wrong side.
+  // Near a rounding tie, floating-point error in the product could round the wrong way.
   if (!(Math.abs((scaled % 1) - 0.5) > 0.001)) return reply.bulkText(distance.toFixed(4))
   const rounded = Math.round(scaled)
   const whole = Math.floor(rounded / 10_000)

@@ -1,4 +1,6 @@
-/** Geo search [Table]: finds the places in a circle or box: GEOSEARCH, GEOSEARCHSTORE, and the four older GEORADIUS commands. */
+/**
+ * Radius and box searches: GEOSEARCH, GEOSEARCHSTORE and the four legacy GEORADIUS commands.
+ */
 import type { Args } from '../../../resp/index.ts'
 import { TYPE_SORTED_SET } from '../../store/entry.ts'
 import { reusable } from '../../store/reusable.ts'
@@ -13,7 +15,7 @@ import { storeSortedSet } from '../sorted-sets/sorted-set-store.ts'
 import { findPlace, readPlace, readUnit, writeDistance, writePlace } from './geo-arguments.ts'
 import { Area, Place } from './geohash.ts'
 
-/** How a command names its area: by options, or by the arguments after the key. */
+/** How a command specifies its search area: with options, or with positional arguments after the key. */
 type Form = 'search' | 'search-store' | 'coordinates' | 'member'
 const OPTIONS_AT: Readonly<Record<Form, number>> = { search: 2, 'search-store': 3, coordinates: 6, member: 5 }
 
@@ -28,17 +30,20 @@ const FROM_COORDINATES = 64
 const BY_RADIUS = 128
 const BY_BOX = 256
 const NO_MEMBER = 'ERR could not decode requested zset member'
-/** The arrays of a larger result are not kept for the next search. */
+/** Result arrays longer than this are released instead of reused. */
 const KEPT_MAX = 4096
 
-/** The running request. `order`: 1 nearest first, -1 farthest first. `count` and `storeAt`: 0 if not given. */
+/**
+ * Parsed options of the current request. `order` is 1 for nearest first, -1 for farthest first. `count` and `storeAt`
+ * are 0 if absent.
+ */
 const request = { options: 0, order: 0, count: 0, storeAt: 0, unit: 1 }
 const area = new Area()
 const place = new Place()
 const cut = new Cut()
 const walk = reusable(new SortedSetWalk())
 
-/** The places that were found: the ranks in the set, and the distances in metres. */
+/** The matches: their ranks in the sorted set and their distances in meters. */
 let ranks: number[] = []
 let distances: number[] = []
 let order: number[] = []
@@ -77,7 +82,7 @@ function collect({ space }: Call, ref: number): number {
   return count
 }
 
-/** Moves the walk to the nth result, and returns its distance in the unit of the request. */
+/** Seeks to the nth result and returns its distance in the requested unit. */
 function openResult({ space }: Call, ref: number, nth: number): number {
   walk.open(space, ref, ranks[order[nth]!]!, 1, false)
   walk.next()
@@ -113,7 +118,10 @@ function storePlaces(call: Call, ref: number, count: number, event: string): voi
   storeSortedSet(call, request.storeAt, result, event)
 }
 
-/** False: the error is replied. As in Redis, a member and its radius are not read if there is no key. */
+/**
+ * Writes an error reply and returns false if the request is invalid. As in Redis, the member and radius are not parsed
+ * if the key is missing.
+ */
 function readRequest(call: Call, ref: number, form: Form, mayStore: boolean): boolean {
   const isSearch = form === 'search' || form === 'search-store'
   request.options = request.order = request.count = 0
@@ -144,7 +152,8 @@ function readRequest(call: Call, ref: number, form: Form, mayStore: boolean): bo
   return true
 }
 
-// Each of these three returns how many arguments it has taken from i on; 0: the option is not one of its own; -1: an error is replied.
+// The next three parsers return the number of arguments consumed, 0 if they do not recognize the option, or -1 after
+// writing an error reply.
 
 function readOption(call: Call, i: number): number {
   const { args } = call
@@ -225,7 +234,7 @@ function namesDestination(args: Args, i: number): boolean {
   return i + 1 < args.count && (args.is(i, 'STORE') || args.is(i, 'STOREDIST'))
 }
 
-/** The argument with the key that GEORADIUS stores in; 0: it only reads. The last one counts. */
+/** Returns the index of the GEORADIUS destination key, or 0 if there is none. The last STORE or STOREDIST wins. */
 function destinationOf(args: Args): number {
   let at = 0
   for (let i = OPTIONS_AT.member; i < args.count; i++) if (namesDestination(args, i)) at = ++i

@@ -1,4 +1,6 @@
-/** Geo [Table]: adds places to a sorted set, and reads them by name. geo-search.ts finds them by area. */
+/**
+ * GEOADD, GEOPOS, GEOHASH and GEODIST. Area searches are in geo-search.ts.
+ */
 import { TYPE_SORTED_SET } from '../../store/entry.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, WRONG_TYPE_REF } from '../call.ts'

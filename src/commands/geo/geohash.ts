@@ -1,8 +1,8 @@
 /**
- * Geohash [Rule]: places on earth as scores of a sorted set. At step n the map has 2^n rows and columns. The score of a place is its
- * row and its column at step 26 with their bits interleaved, so each cell of any step is one range of scores.
+ * Encodes geographic points as sorted-set scores. At step n the grid has 2^n rows and columns. A point's score
+ * interleaves the bits of its row and column at step 26, so every cell at any step is a contiguous score range.
  *
- * The constants and the order of the arithmetic are those of Redis: scores must be equal in both servers.
+ * The constants and order of operations match Redis, because both servers must produce identical scores.
  */
 export const LATITUDE_MAX = 85.05112878
 export const LONGITUDE_MAX = 180
@@ -23,9 +23,10 @@ export class Place {
     )
   }
 
-  /** Moves to the centre of the score's cell. ZADD may have given any score. */
+  /** Decodes a score to the center of its cell. Must accept any score, since ZADD can write to the same set. */
   setScore(score: number): this {
-    // Redis casts the score to 64 bits without a sign; these are the results on x86-64. The two halves of a negative number are exact.
+    // Redis casts the score to uint64; this reproduces the x86-64 behavior. Splitting a negative number into halves is
+    // exact.
     const bits = score >= 2 ** 64 ? 0 : Math.max(Math.trunc(score), -(2 ** 63))
     const high = Math.floor(bits / 2 ** 32)
     const low = bits - high * 2 ** 32
@@ -34,7 +35,7 @@ export class Place {
     return this
   }
 
-  /** The standard geohash, whose map reaches the poles. Its last character is always 0. */
+  /** The standard geohash string, which uses the full latitude range of -90 to 90. Its last character is always 0. */
   get text(): string {
     const bits = scoreOfCell(
       indexOf(this.latitude, 90, STEP_MAX),
@@ -46,7 +47,7 @@ export class Place {
     return `${text}0`
   }
 
-  /** In metres, on a sphere, to the place at these coordinates. */
+  /** Haversine distance in meters. */
   distanceTo(longitude: number, latitude: number): number {
     const v = Math.sin((longitude * RADIANS - this.longitude * RADIANS) / 2)
     if (v === 0) return EARTH_RADIUS_M * Math.abs(latitude * RADIANS - this.latitude * RADIANS)
@@ -56,23 +57,23 @@ export class Place {
   }
 }
 
-/** Rows and columns from the cell of the centre to the cells that are searched, in the order of the results. */
+/** Row and column offsets from the center cell to the searched cells, in result order. */
 const ROWS = [0, 1, -1, 0, 0, 1, 1, -1, -1]
 const COLUMNS = [0, 0, 0, 1, -1, 1, -1, 1, -1]
 
-/** A circle or a box around a place. */
+/** A circle or box around a point. */
 export class Area {
   readonly centre = new Place()
   isBox = false
-  /** In metres. Of a circle both are its radius. */
+  /** In meters. For a circle, both equal the radius. */
   halfWidth = 0
   halfHeight = 0
-  /** Set by `cover`: the first scores of up to nine cells, and how many scores a cell has. */
+  /** Set by `cover`: the lowest score of each of up to nine cells, and the number of scores per cell. */
   readonly cells = new Float64Array(ROWS.length)
   cellCount = 0
   cellSize = 0
 
-  /** The distance of the place from the centre; -1: it is outside. */
+  /** Returns the point's distance from the center, or -1 if it is outside the area. */
   distanceIfInside(place: Place): number {
     const { centre, halfHeight, halfWidth, isBox } = this
     if (
@@ -85,7 +86,7 @@ export class Area {
     return !isBox && distance > halfWidth ? -1 : distance
   }
 
-  /** Chooses the cells that cover the area: that of the centre, and those of its neighbours that the area reaches. */
+  /** Selects the cells that cover the area: the center cell and any neighbors that the area overlaps. */
   cover(): void {
     const { latitude, longitude } = this.centre
     const latitudeReach = this.halfHeight / EARTH_RADIUS_M / RADIANS
@@ -108,7 +109,7 @@ export class Area {
         reaches(longitude + right * longitudeReach, column, right, LONGITUDE_MAX, step)
       if (!isNeeded) continue
       const first = scoreOfCell(beside(row, up, step), beside(column, right, step)) * this.cellSize
-      // On a map of four cells, some neighbours are the same.
+      // On a 2x2 grid, some neighbors wrap around to the same cell.
       if (this.cellCount === 0 || this.cells.lastIndexOf(first, this.cellCount - 1) === -1)
         this.cells[this.cellCount++] = first
     }
@@ -130,7 +131,7 @@ function indexOf(degrees: number, max: number, step: number): number {
   return Math.floor(((degrees + max) / (2 * max)) * (1 << step))
 }
 
-/** Where the row or column begins. */
+/** Returns the lower edge of a row or column, in degrees. */
 function edgeOf(index: number, max: number, step: number): number {
   return -max + (index / (1 << step)) * (2 * max)
 }
@@ -139,12 +140,12 @@ function centreOf(index: number, max: number): number {
   return Math.min(max, (edgeOf(index, max, STEP_MAX) + edgeOf(index + 1, max, STEP_MAX)) / 2)
 }
 
-/** The map wraps around at its edges. */
+/** The grid wraps around at its edges. */
 function beside(index: number, by: number, step: number): number {
   return by === 0 ? index : (index + by) & ((1 << step) - 1)
 }
 
-/** True if the reach goes beyond the neighbouring rows or columns. */
+/** True if the extent goes beyond the neighboring rows or columns. */
 function overhangs(degrees: number, reach: number, max: number, step: number): boolean {
   const index = indexOf(degrees, max, step)
   return (
@@ -153,7 +154,7 @@ function overhangs(degrees: number, reach: number, max: number, step: number): b
   )
 }
 
-/** False if the bound on this side lies within the row or column of the centre. */
+/** False if the bound on this side falls within the center row or column. */
 function reaches(bound: number, index: number, side: number, max: number, step: number): boolean {
   if (side === 0 || step < 2) return true
   return !(side < 0 ? edgeOf(index, max, step) < bound : edgeOf(index + 1, max, step) > bound)

@@ -1,13 +1,14 @@
 /**
- * Expired fields [Machine]: removes the fields of hashes whose time has come.
+ * Removes expired hash fields.
  *
- * WHY NOT AS KEYS DO. A key ends on every node without a message, and makes no new version. Fields cannot do so, because a
- * replica repeats requests. Say `n` is 5 and ends at 12:00:00.000. The primary runs HINCRBY a millisecond before, and gets 6 with
- * the same expiry. The replica repeats it a millisecond after, finds no field, and gets 1 for ever, under the same version.
+ * Keys expire independently on every node, without a message or a new version. Fields cannot, because replicas replay
+ * requests. Suppose field `n` is 5 and expires at 12:00:00.000. The primary runs HINCRBY a millisecond earlier and gets
+ * 6 with the same expiry. A replica replays it a millisecond after the expiry, finds no field, and stores 1 with no
+ * expiry, under the same version.
  *
- * THE RULE. Only the primary removes a field, and that is a write like any other: HDEL, with a new version. Equal versions thus
- * have equal fields, and repair cannot bring a field back. The primary does it before a command touches the key, and in the expiry
- * cycle. A replica still has the field for a moment, so it leaves the reads of such a hash to the primary.
+ * Therefore only the primary removes fields, as an ordinary HDEL with a new version. Equal versions then have equal
+ * fields, and repair cannot resurrect a field. The primary removes expired fields before a command accesses the key,
+ * and in the expiry cycle. A replica briefly retains the field, so it defers reads of that hash to the primary.
  */
 import { Args } from '../../../resp/index.ts'
 import { EVENT_EXPIRED } from '../../config/keyspace-events.ts'
@@ -17,16 +18,16 @@ import { type Call, NOTIFY_GENERIC, NOTIFY_HASH } from '../call.ts'
 import type { CommandRow } from '../command-row.ts'
 import { isServed } from '../keys/served-slots.ts'
 
-/** About so many fields go in one effect. */
+/** Approximate number of fields per HDEL effect. */
 const FIELDS_AT_ONCE = 1024
-/** In one step of the expiry cycle. */
+/** Field ranges examined per step of the expiry cycle. */
 export const RANGES_AT_ONCE = 128
-/** Redis announces them as an event of hashes, and Valkey as an expiry. */
+/** Redis publishes field expiry in the hash event class, Valkey in the expired class. */
 const EVENT_CLASSES = NOTIFY_HASH | EVENT_EXPIRED
 
 const positions: number[] = []
 
-/** True if a hash among the keys of the request has a field whose time has come. For a node that is not their primary. */
+/** True if any hash among the request's keys has an expired field. Used on non-primary nodes. */
 export function hasExpiredFields(call: Call, database: number, row: CommandRow, args: Args): boolean {
   const { space } = call
   if (space.fieldExpiries === null || space.fieldExpiries.earliestMs > call.nowMs) return false
@@ -37,7 +38,7 @@ export function hasExpiredFields(call: Call, database: number, row: CommandRow, 
   })
 }
 
-/** Before a command runs. */
+/** Removes expired fields from the request's keys. Called before the command runs. */
 export function removeExpiredFieldsOf(call: Call, row: CommandRow, args: Args): void {
   const { database, space } = call
   row.keysOf(call, args, positions)
@@ -49,8 +50,8 @@ export function removeExpiredFieldsOf(call: Call, row: CommandRow, args: Args): 
 }
 
 /**
- * Looks at up to `rangesMax` ranges of fields. Returns a time before which no other field of the entry ends; 0: none ever does.
- * Refs of other entries stay valid.
+ * Removes expired fields from up to `rangesMax` field ranges. Returns a lower bound on the entry's next field expiry,
+ * or 0 if there is none. Refs to other entries stay valid.
  */
 export function removeExpiredFields(call: Call, ref: number, rangesMax: number): number {
   const { effects, node, space } = call
@@ -81,7 +82,7 @@ export function removeExpiredFields(call: Call, ref: number, rangesMax: number):
   return 0
 }
 
-/** True: all fields that are left have ended too, so the caller removes the key. */
+/** Returns true if all remaining fields have expired, in which case the caller removes the key. */
 function removeEnded({ effects, space }: Call, ref: number, key: Buffer, rangesMax: number): boolean {
   const large = largeTableOf(space, ref)
   const { table } = large

@@ -1,9 +1,9 @@
 /**
- * Field expiry [Table]: the commands that set, read and remove the expiry of hash fields, and HGETEX, HSETEX and HGETDEL.
- * Replies, and the order of checks, are those of Valkey 9.1. expired-fields.ts removes a field when its time has come.
+ * Hash field expiry commands, plus HGETEX, HSETEX and HGETDEL. Replies and validation order follow Valkey 9.1. Expired
+ * fields are removed by expired-fields.ts.
  *
- * Replicas repeat these requests with an absolute time. A time in the past removes the field at once, and travels as 0: a replica
- * must not decide by its own clock what is past.
+ * These requests replicate with an absolute time. A time in the past removes the field immediately and replicates as 0,
+ * so that the result does not depend on the replica's clock.
  */
 import type { Args } from '../../../resp/index.ts'
 import { hasNoElements, removeElement } from '../../store/collections/elements.ts'
@@ -29,7 +29,7 @@ import { checkPoppedBytes, reserveReply } from '../reply-limit.ts'
 
 const WRONG_COUNT = 'ERR numfields should be greater than 0 and match the provided number of fields'
 
-// The replies for one field.
+// Per-field reply codes.
 const NO_FIELD = -2
 const NO_EXPIRY = -1
 const REFUSED = 0
@@ -52,7 +52,10 @@ const OPTIONS: readonly (readonly [word: string, option: number, conflicts: numb
   ['PERSIST', PERSIST, 0],
 ]
 
-/** The running request. `word`: EX, PX ... or 0. `timeAt`, `first`: the arguments with its amount, and with the first field. */
+/**
+ * Parsed options of the current request. `expiryMode` is an EXPIRY_* constant or 0. `timeAt` and `first` are the
+ * argument indices of the time value and the first field.
+ */
 const request = { options: 0, word: 0, timeAt: 0, first: 0, expiryMs: 0, isPast: false }
 const value = reusable(new Span())
 const outcome = { isNew: false, element: 0 }
@@ -143,7 +146,7 @@ function hgetex(call: Call): void {
   recordEffect(call)
 }
 
-/** The length of the values of all fields in the request. A field that is named twice counts twice. */
+/** Total value length of the requested fields. Duplicates are counted each time. */
 function valueBytesOfFields({ args, space }: Call, ref: number): number {
   let bytes = 0
   for (let i = request.first; i < args.count; i++)
@@ -178,7 +181,7 @@ function hsetex(call: Call): void {
   reply.integer(1)
 }
 
-/** FNX and FXX are about all fields. */
+/** FNX and FXX must hold for every field. */
 function meetsFieldConditions(call: Call, ref: number): boolean {
   const { options } = request
   if ((options & (FNX | FXX)) === 0) return true
@@ -187,7 +190,10 @@ function meetsFieldConditions(call: Call, ref: number): boolean {
   return true
 }
 
-/** Of the field at argument i: 0 if it never ends, or NO_FIELD. In a table, `outcome.element` is the field then. */
+/**
+ * Returns the expiry of the field at argument i, 0 if it has none, or NO_FIELD. For a large hash, also sets
+ * `outcome.element` to the field.
+ */
 function expiryOf({ args: { bytes, ends, starts }, space }: Call, ref: number, i: number): number {
   if (ref === 0) return NO_FIELD
   outcome.element = 0
@@ -198,7 +204,7 @@ function expiryOf({ args: { bytes, ends, starts }, space }: Call, ref: number, i
   return outcome.element === 0 ? NO_FIELD : table.scoreOf(outcome.element)
 }
 
-/** Gives the time of the request to the field that `expiryOf` has just found. */
+/** Applies the requested expiry to the field that `expiryOf` just found. */
 function applyTime(call: Call, ref: number, i: number): number {
   const { args, space } = call
   if (request.isPast) return removeElement(space, ref, args.bytes, args.starts[i]!, args.ends[i]!)
@@ -210,7 +216,7 @@ function applyTime(call: Call, ref: number, i: number): number {
   return ref
 }
 
-/** False: there is no such field. */
+/** Writes the field's value or nil, and returns whether the field exists. */
 function replyField({ args, reply, space }: Call, ref: number, i: number): boolean {
   const isThere = ref !== 0 && hashGet(space, ref, args.bytes, args.starts[i]!, args.ends[i]!, value)
   if (isThere) reply.bulk(value.bytes, value.start, value.end)
@@ -218,7 +224,7 @@ function replyField({ args, reply, space }: Call, ref: number, i: number): boole
   return isThere
 }
 
-/** Stamps the change, and removes the key with its last field. */
+/** Records the change and emits events. Deletes the key if the hash is now empty. */
 function finish(call: Call, ref: number, event: string): void {
   const isEmpty = hasNoElements(call.space, ref)
   if (isEmpty) call.space.remove(ref)
@@ -232,7 +238,10 @@ function recordEffect({ args, database, effects }: Call): void {
   else effects.selfAt(database, args, request.timeAt - 1, 'PXAT', request.timeAt, request.expiryMs)
 }
 
-/** For `key FIELDS count field ...`: begins the reply, and returns the entry, 0, or WRONG_TYPE_REF after any error. */
+/**
+ * Parses `key FIELDS count field ...` and starts the reply. Returns the entry, 0 if missing, or WRONG_TYPE_REF after
+ * any error.
+ */
 function openFields(call: Call, countError: string, isWrite: boolean): number {
   if (!call.args.is(2, 'FIELDS')) call.reply.error(SYNTAX_ERROR)
   else if (readCount(call, 2, 1, countError)) {
@@ -243,7 +252,7 @@ function openFields(call: Call, countError: string, isWrite: boolean): number {
   return WRONG_TYPE_REF
 }
 
-/** The argument with the word FIELDS and something behind it; 0: there is none. */
+/** Returns the index of the FIELDS keyword, or 0 if it is absent or is the last argument. */
 function findFields(args: Args, from: number): number {
   for (let i = from; i < args.count - 1; i++) if (args.is(i, 'FIELDS')) return i
   return 0
@@ -257,7 +266,7 @@ function readCount(call: Call, fieldsAt: number, wordsEach: number, error: strin
   return false
 }
 
-/** An option may be repeated. Of a repeated time the last one counts. */
+/** Options may be repeated. If the time is repeated, the last one wins. */
 function readOptions(call: Call, allowed: number, wordsEach: number): boolean {
   const { args } = call
   const fieldsAt = findFields(args, 2)

@@ -1,5 +1,5 @@
 /**
- * Hashes [Table]: the H commands. store/hashes/ defines how fields are stored in memory.
+ * Hash commands. The storage format is in store/hashes/.
  */
 
 import {
@@ -44,7 +44,7 @@ function hmset(call: Call): void {
   if (setFields(call) !== -1) call.reply.ok()
 }
 
-/** Sets all pairs. Returns the number of new fields, or -1 if an error was replied. */
+/** Sets all pairs. Returns the number of new fields, or -1 after writing an error reply. */
 function setFields(call: Call): number {
   const args = call.args
   if ((args.count & 1) === 1) {
@@ -81,7 +81,7 @@ function hsetnx(call: Call): void {
   reply.integer(1)
 }
 
-/** The room for the pairs of the request in a new hash, so that the entry need not move while they are added. */
+/** Bytes to preallocate in a new hash, so that the entry is not reallocated while the request's pairs are added. */
 function roomFor({ args }: Call): number {
   let bytes = 0
   for (let i = 2; i < args.count; i++) bytes += packedSize(args.length(i))
@@ -284,7 +284,7 @@ const hashCounterCommands: readonly Command[] = [
   },
 ]
 
-// HRANDFIELD: one random field, several different ones, or several draws with repeats.
+// HRANDFIELD: one random field, or a sample with or without replacement.
 
 function hrandfield(call: Call): void {
   const { args, reply } = call
@@ -315,7 +315,7 @@ function replyDifferent(call: Call, ref: number, count: number, withValues: bool
   else eachRandomElement(call, ref, taken, visit)
 }
 
-/** Writes a field in the form of the reply: alone, followed by its value, or (RESP3) as a pair. */
+/** Returns a visitor that writes a field alone, followed by its value, or as a RESP3 pair. */
 function fieldWriter(call: Call, withValues: boolean): ElementVisitor {
   const reply = call.reply
   const arePaired = withValues && reply.protocol === 3

@@ -1,4 +1,6 @@
-/** HyperLogLogs [Table]: the PF commands. store/strings/hyperloglog.ts defines the bytes. */
+/**
+ * HyperLogLog commands (PF*). The encoding is in store/strings/hyperloglog.ts.
+ */
 import { FLAG_RAW, TYPE_STRING } from '../../store/entry.ts'
 import { Keyspace } from '../../store/keyspace.ts'
 import { reusable } from '../../store/reusable.ts'
@@ -41,17 +43,17 @@ const NOT_VALID = 'WRONGTYPE Key is not a valid HyperLogLog string value.'
 const CORRUPTED = 'INVALIDOBJ Corrupted HLL object detected'
 
 const registers = new Uint8Array(REGISTER_COUNT)
-/** The value of the entry that was opened or created last. */
+/** The value of the most recently opened or created entry. */
 const value = reusable(new Span())
 
-/** Returns the error if the entry is no HyperLogLog. */
+/** Points `value` at the entry. Returns an error message if it is not a HyperLogLog. */
 function open({ entries }: Keyspace, ref: number): string | undefined {
   if (entries.typeOf(ref) !== TYPE_STRING) return WRONG_TYPE
   entries.valueInto(ref, value)
   return isHyperLogLog(value.bytes, value.start, value.length) ? undefined : NOT_VALID
 }
 
-/** The ref again, or WRONG_TYPE_REF; then the error is replied. */
+/** Returns `ref` if it is 0 or a valid HyperLogLog. Otherwise writes the error and returns WRONG_TYPE_REF. */
 function checked(call: Call, ref: number): number {
   const error = ref === 0 ? undefined : open(call.space, ref)
   if (error !== undefined) call.reply.error(error)
@@ -72,7 +74,7 @@ function pfadd(call: Call): void {
     ref = added
     isChanged = true
   }
-  // What was added before a broken run was met stays, here and at the replicas.
+  // Elements added before corruption was detected are kept, both here and on the replicas.
   if (isChanged) {
     stamp(space, ref)
     call.notify(NOTIFY_STRING, 'pfadd', 1)
@@ -101,7 +103,7 @@ function pfcount(call: Call): void {
     return reply.error(CORRUPTED)
   const count = estimate(registers)
   replyCount(call, count)
-  // The cached count is a part of the value, so only the primary writes it.
+  // The cached count is part of the value, so only the primary writes it.
   if (count > Number.MAX_SAFE_INTEGER || !isServed(call.node.servedSlots, space.slotOfRef(ref))) return
   space.snapshots?.beforeChange(ref)
   const cache = value.bytes.subarray(value.start + CACHE_AT, value.start + HEAD_BYTES)
@@ -111,12 +113,12 @@ function pfcount(call: Call): void {
   call.effects.run(call.database, 'SETRANGE', args, 1, String(CACHE_AT), cache)
 }
 
-/** Only made-up registers give an estimate beyond int64. Redis then replies the lowest one. */
+/** Only crafted registers can produce an estimate beyond int64. Redis returns INT64_MIN in that case. */
 function replyCount({ reply }: Call, count: number): void {
   reply.integerBig(count < 2 ** 63 ? BigInt(count) : -(2n ** 63n))
 }
 
-/** Fills `registers` from all keys, and returns whether one of them is dense. Undefined: an error is replied. */
+/** Merges all keys into `registers` and returns whether any is dense. Returns undefined after writing an error reply. */
 function mergeKeys(call: Call): boolean | undefined {
   let hasDense = false
   registers.fill(0)
@@ -140,8 +142,8 @@ function pfmerge(call: Call): void {
 }
 
 /**
- * The last step of a PFMERGE over keys of several nodes: merges a HyperLogLog into the key at argument 1, whose entry is `ref`. To
- * replace the key would lose what was added to it meanwhile. Returns an error, or nothing.
+ * Final step of a cross-node PFMERGE: merges `source` into the key at argument 1, whose entry is `ref`. Overwriting the
+ * key instead would lose concurrent additions. Returns an error message on failure.
  */
 export function mergeInto(
   call: Call,
@@ -160,7 +162,7 @@ export function mergeInto(
   return undefined
 }
 
-/** The entry has been merged into `registers`, so its runs are sound. */
+/** The entry was already merged into `registers`, so its sparse encoding is known to be valid. */
 function storeRegisters(
   { effects, space }: Call,
   database: number,
@@ -204,7 +206,7 @@ function pfdebug(call: Call): void {
 
 const TESTED_COUNT = 100_000
 
-/** Both encodings must give the same estimate, and that within six standard errors. */
+/** Both encodings must give the same estimate, within six standard errors of the true count. */
 function pfselftest({ node, reply }: Call): void {
   const space = new Keyspace(node.space.secret)
   const element = Buffer.alloc(8)

@@ -1,6 +1,6 @@
 /**
- * JSON document [Machine]: one command's view of a stored text. It finds the values that a path names, as ranges of the text, and
- * collects the changes to them. Nothing is stored before all changes are known to be valid.
+ * A per-command view of a stored JSON document. Resolves paths to byte ranges in the text and collects edits to them.
+ * Nothing is stored until all edits are known to be valid.
  */
 import {
   COMMA,
@@ -21,36 +21,36 @@ import { BUFFER_BYTES, type RequestBudget } from '../request-budget.ts'
 import { STRING_TOO_LONG } from '../strings/string-limit.ts'
 import { JsonError, type Operand, type Selector, type Step, type Test } from './json-path.ts'
 
-/** A value of a document. */
+/** The location of a value within a document. */
 export interface Match {
-  /** Where its name begins, if it is a member of an object; else `start`. */
+  /** Offset of the member name for an object member; otherwise equal to `start`. */
   readonly nameStart: number
   readonly start: number
   readonly end: number
-  /** 0: the root. */
+  /** Nesting depth; 0 for the root. */
   readonly depth: number
 }
 
 interface Change {
   readonly start: number
   readonly end: number
-  /** Null: a member or element is removed, and a comma with it. */
+  /** Replacement bytes, or null to remove the member or element along with its comma. */
   readonly bytes: Buffer | null
 }
 
-/** A path such as `$..*..*..*` multiplies its work with each step. The unit is a byte that is read. */
+/** Work limit per command, in bytes read. A path such as `$..*..*..*` multiplies its work with each step. */
 const WORK_MAX = 2 ** 27
-/** So a command can visit two million values. */
+/** Limits a command to visiting about two million values. */
 const WORK_OF_VALUE = 64
-/** Some milliseconds. */
+/** Corresponds to a few milliseconds. */
 const EXPENSIVE_WORK = 2 ** 22
 const TOO_MUCH_WORK =
   'ERR the JSON path visits too many values: narrow the path, or split the document over several keys'
 
-/** The heap that a `Match` takes in a list, with what a command usually makes of it: a slice, a change, an entry of a map. */
+/** Estimated heap cost of a `Match`, including what commands typically derive from it: a slice, a change, a map entry. */
 const MATCH_BYTES = 2 * BUFFER_BYTES
 
-/** The processor time and the memory of one command, over all its paths and documents. */
+/** Tracks and limits one command's CPU time and memory across all its paths and documents. */
 export class Work {
   readonly budget: RequestBudget
   readonly #max: number
@@ -66,12 +66,12 @@ export class Work {
     if (this.#done > this.#max) throw new JsonError(TOO_MUCH_WORK)
   }
 
-  /** True if a document of this length is cheaper to send to replicas than the work so far is to repeat. */
+  /** True if replicating a document of this size is cheaper than replaying the work done so far. */
   isExpensiveFor(documentBytes: number): boolean {
     return this.#done > EXPENSIVE_WORK + documentBytes * WORK_OF_VALUE
   }
 
-  /** Memory counts as work too, so that it is limited on a node without a memory limit. */
+  /** Allocations also count as work, which bounds them even on a node without a memory limit. */
   allocate(bytes: number): void {
     this.budget.reserve(bytes)
     this.add(bytes)
@@ -104,7 +104,7 @@ export class JsonDocument {
     return this.bytes.subarray(start, end)
   }
 
-  /** With its quotes. */
+  /** Returns the member name, including its quotes. */
   nameOf({ nameStart, start }: Match): Buffer {
     return this.bytes.subarray(nameStart, start - 1)
   }
@@ -143,7 +143,7 @@ export class JsonDocument {
     this.#changes.push({ start: nameStart, end, bytes: null })
   }
 
-  /** `depth`: how deep the document is nested within the new bytes. */
+  /** `depth` is the maximum nesting depth within the new bytes, measured from the document root. */
   splice(start: number, end: number, bytes: Buffer, depth = 0): void {
     if (depth > JSON_DEPTH_MAX) throw new JsonError(JSON_TOO_DEEP)
     this.#grownBytes += bytes.length
@@ -151,7 +151,7 @@ export class JsonDocument {
     this.#changes.push({ start, end, bytes })
   }
 
-  /** The text with all changes. A change within a value that is replaced or removed does not count. */
+  /** Returns the text with all changes applied. Changes inside a replaced or removed value are ignored. */
   result(): Buffer {
     const { bytes } = this
     this.#work.budget.reserve(bytes.length + this.#grownBytes)
@@ -213,7 +213,7 @@ export class JsonDocument {
     return at === name.length
   }
 
-  /** Nothing that the test allocates outlives it. */
+  /** Releases the filter's budget reservations afterward, since its allocations are temporary. */
   #passesFilter(test: Test, current: Match): boolean {
     const { budget } = this.#work
     const { reservedBytes } = budget
@@ -242,7 +242,7 @@ export class JsonDocument {
     )
   }
 
-  /** Numbers compare by value and strings by their bytes. Other values are only equal or not. */
+  /** Numbers compare by value and strings bytewise. Other types only support equality. */
   compares(one: Buffer, operator: string, other: Buffer): boolean {
     this.#work.add(4 * WORK_OF_VALUE + one.length + other.length)
     const order = orderOf(one, other)
@@ -255,7 +255,7 @@ export class JsonDocument {
   }
 }
 
-/** NaN: they differ, and have no order. */
+/** Returns NaN if the values are unequal and unordered. */
 function orderOf(one: Buffer, other: Buffer): number {
   if (one.equals(other)) return 0
   const types = [one, other].map((bytes) => typeOfJson(bytes, 0, bytes.length))
@@ -266,7 +266,7 @@ function orderOf(one: Buffer, other: Buffer): number {
     : Number.NaN
 }
 
-/** The bytes that a stored string stands for. */
+/** Decodes a stored JSON string literal to its raw bytes. */
 export function unquoted(string: Buffer): Buffer {
   return string.includes('\\') ? Buffer.from(JSON.parse(string.toString()) as string) : string.subarray(1, -1)
 }

@@ -1,4 +1,6 @@
-/** JSON edits [Table]: the JSON commands for arrays, objects, strings, numbers and booleans. json.ts says where the replies come from. */
+/**
+ * JSON commands for arrays, objects, strings, numbers and booleans. See json.ts for reply compatibility.
+ */
 import { type JsonType, typeOfJson } from '../../store/json/json-text.ts'
 import { type Command, DENYOOM, READONLY, WRITE } from '../command.ts'
 import { type JsonDocument, type Match, unquoted } from './json-document.ts'
@@ -23,14 +25,14 @@ export function joined(open: string, parts: readonly Buffer[], close: string): B
   ])
 }
 
-/** An integer stays exact. */
+/** Integers are returned as bigint to preserve precision. */
 export function numberOf(bytes: Buffer): bigint | { readonly double: number } {
   return typeOfJson(bytes, 0, bytes.length) === 'integer'
     ? BigInt(String(bytes))
     : { double: Number(String(bytes)) }
 }
 
-/** A command that only reads. With a legacy path, a key that does not exist is nil, and no error. */
+/** Builds a read-only handler. With a legacy path, a missing key returns nil rather than an error. */
 function reading(
   type: JsonType,
   read: (document: JsonDocument, match: Match) => Result,
@@ -54,7 +56,7 @@ function namesOf(document: JsonDocument, match: Match): Result {
   return document.childrenOf(match).map((child) => unquoted(document.nameOf(child)))
 }
 
-/** ARRAPPEND has no index. */
+/** Implements ARRINSERT, or ARRAPPEND if `hasIndex` is false. */
 function insert(request: JsonRequest, hasIndex: boolean): Result {
   const first = hasIndex ? 4 : 3
   const values = Array.from({ length: request.call.args.count - first }, (_, i) => request.json(first + i))
@@ -69,7 +71,7 @@ function insert(request: JsonRequest, hasIndex: boolean): Result {
     const children = document.childrenOf(array)
     const index = given === undefined ? children.length : given < 0 ? given + children.length : given
     if (index < 0 || index > children.length) throw new JsonError('ERR index out of bounds')
-    // Behind the element before, so that no change to the next element begins at the same byte.
+    // Insert right after the previous element, so the offset cannot collide with a change to the next one.
     const at = index === 0 ? array.start + 1 : children[index - 1]!.end
     const parts = index > 0 ? [COMMA, list] : children.length > 0 ? [list, COMMA] : [list]
     document.splice(at, at, Buffer.concat(parts), array.depth + 1 + depth)
@@ -89,7 +91,7 @@ function arrindex(request: JsonRequest): Result {
   })
 }
 
-/** An index outside of the array stands for the nearest end. */
+/** An out-of-range index is clamped to the nearest end. */
 function arrpop(request: JsonRequest): Result {
   const given = request.integer(3, -1)
   return request.each(request.document(), request.path(2), ['array'], (document, array) => {
@@ -128,7 +130,10 @@ function strappend(request: JsonRequest): Result {
   )
 }
 
-/** Two integers give an integer while it fits 64 bits. RESP2 has the results as JSON, and RESP3 as a list of numbers. */
+/**
+ * Integer operands give an integer result if it fits in 64 bits. Results are JSON text in RESP2 and an array of numbers
+ * in RESP3.
+ */
 function calculate(request: JsonRequest, isProduct: boolean): Result {
   const { bytes } = request.json(3)
   if (!NUMBERS.includes(typeOfJson(bytes, 0, bytes.length)))

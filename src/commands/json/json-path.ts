@@ -1,14 +1,15 @@
 /**
- * JSON path [Rule]: parses JSONPath (`$.a[?(@.b > 1)]`), and the legacy paths of RedisJSON (`.a[0]`, `a.b`), which are the same without
- * the `$`. The packages for JSONPath work on parsed objects and have no limit for their work, so none of them fits the stored text.
+ * Parser for JSONPath (`$.a[?(@.b > 1)]`) and legacy RedisJSON paths (`.a[0]`, `a.b`), which omit the `$`. Existing
+ * JSONPath libraries are unsuitable: they operate on parsed objects rather than stored text, and do not bound their
+ * work.
  */
 import { compact } from '../../store/json/json-text.ts'
 
-/** Ends a JSON command that has changed nothing. The message is the error reply. */
+/** Aborts a JSON command before it has changed anything. The message becomes the error reply. */
 export class JsonError extends Error {}
 
 export type Selector =
-  /** `name`: as it is stored, with its quotes. */
+  /** `name` is in stored form, including the quotes. */
   | { readonly kind: 'name'; readonly name: Buffer }
   | { readonly kind: 'index'; readonly index: number }
   | { readonly kind: 'slice'; readonly from: number; readonly to: number; readonly step: number }
@@ -32,20 +33,20 @@ export type Test =
 
 export interface JsonPath {
   readonly text: string
-  /** Such a path stands for one value, and is an error without one. JSONPath stands for a list. */
+  /** A legacy path yields a single value and fails if nothing matches. JSONPath yields a list. */
   readonly isLegacy: boolean
   readonly steps: readonly Step[]
 }
 
 export const PATH_BYTES_MAX = 65_536
 const NESTING_MAX = 32
-/** `\s` would also take the byte 0xa0, which is a part of many letters in UTF-8. */
+/** Avoids `\s`, which also matches 0xa0, a common UTF-8 continuation byte. */
 const NAME = /[^ \t-\r.[\]()<>=!&|,'"*?]+/y
 const QUOTED = /"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'/y
 const SLICE = /(-?\d+)?\s*:\s*(-?\d+)?(?:\s*:\s*(\d+)?)?/y
 const LITERAL = /true|false|null|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/y
 
-/** The text has one character for each byte. */
+/** `text` is latin1-decoded: one character per byte. */
 export function parsePath(text: string): JsonPath {
   const isLegacy = !/^\$(?:$|[.[])/.test(text)
   const rest = !isLegacy ? text.slice(1) : text === '.' ? '' : /^[.[]/.test(text) ? text : `.${text}`
@@ -152,7 +153,7 @@ class PathParser {
     return typeof json === 'string' ? this.#refuse('a valid name or value') : json.bytes
   }
 
-  /** Skips spaces first. */
+  /** Skips leading spaces, then consumes and returns a match of `pattern`. */
   #take(pattern: RegExp): string | undefined {
     while (this.#text[this.#at] === ' ') this.#at++
     pattern.lastIndex = this.#at

@@ -1,6 +1,6 @@
 /**
- * JSON request [Machine]: what all JSON commands share: they read a path and values from their arguments, find the document, do
- * something with each match, store the result, and reply in the form of the path.
+ * Shared plumbing for JSON commands: parse the path and values, look up the document, visit each match, store the
+ * result, and shape the reply according to the path syntax.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { EVENT_MODULE } from '../../config/keyspace-events.ts'
@@ -20,7 +20,7 @@ const NO_KEY = "ERR could not perform this operation on a key that doesn't exist
 /** A step such as `.a` becomes two objects, an array and several Buffers. */
 const PARSED_BYTES_PER_PATH_BYTE = 400
 
-/** The reply for one match. A string is a status. */
+/** The reply for one match. Strings are sent as status replies. */
 export type Result =
   | number
   | bigint
@@ -39,7 +39,7 @@ export class JsonRequest {
     this.work = new Work(call)
   }
 
-  /** The root in legacy form, if the request ends before argument i. */
+  /** Parses the path at argument i. Defaults to the legacy root path if the argument is absent. */
   path(i: number): JsonPath {
     const { args } = this.call
     if (i < args.count && args.length(i) > PATH_BYTES_MAX)
@@ -62,7 +62,7 @@ export class JsonRequest {
     return value
   }
 
-  /** Undefined: there is no such key. */
+  /** Returns undefined if the key does not exist. */
   document(i = 1): JsonDocument | undefined {
     const { call } = this
     const ref = (call.row.flags & WRITE) !== 0 ? call.findForWrite(i) : call.find(i)
@@ -71,7 +71,7 @@ export class JsonRequest {
     return new JsonDocument(documentOf(call.space, ref), this.work)
   }
 
-  /** Sets the key at argument i, which keeps its expiry. Returns its entry. */
+  /** Stores `text` under the key at argument i, preserving its expiry. Returns the entry. */
   store(text: Buffer, i = 1): number {
     const { call } = this
     const found = call.peek(i)
@@ -84,8 +84,9 @@ export class JsonRequest {
   }
 
   /**
-   * Calls `visit` for each match of these types (all, if there are none), and stores what it has changed. Other matches have the result
-   * null. A legacy path has one result: that of its first match, or in a write that of its last. Without any, it is an error.
+   * Calls `visit` for each match whose type is in `types` (any type if empty) and stores the changes. Other matches
+   * yield null. A legacy path yields a single result, the first for reads and the last for writes, and fails if nothing
+   * matches.
    */
   each(
     document: JsonDocument | undefined,
@@ -101,7 +102,7 @@ export class JsonRequest {
       throw new JsonError(
         `WRONGTYPE wrong type of path value - expected ${types[0]} but found ${document.typeOf(matches[0]!)}`,
       )
-    // `$[0,0]` names one value twice, which changes once.
+    // `$[0,0]` matches the same value twice, but it must be modified only once.
     const known = new Map<number, Result>()
     const results = (path.isLegacy ? matches.filter(fits) : matches).map((match) => {
       if (!known.has(match.start)) known.set(match.start, fits(match) ? visit(document, match) : null)
@@ -122,7 +123,7 @@ export function noSuchPath({ text }: JsonPath): string {
   return `ERR Path '${text.startsWith('.') || text.startsWith('[') ? '$' : '$.'}${text.slice(0, 256)}' does not exist`
 }
 
-/** The function of a row, from one that returns its reply and throws its errors. */
+/** Wraps a function that returns its reply and throws JsonError as a command handler. */
 function replying(run: (request: JsonRequest) => Result): (call: Call) => void {
   return (call) => {
     try {
@@ -147,7 +148,10 @@ function writeResult(reply: ReplyWriter, result: Result): void {
   }
 }
 
-/** Replicas repeat a write, so it travels with the size of the request, not with that of the document, unless it was expensive (execute.ts). */
+/**
+ * Defines a JSON command. Writes replicate as the request rather than the whole document, unless they were expensive to
+ * run (execute.ts).
+ */
 export function jsonRow(
   name: string,
   arity: number,

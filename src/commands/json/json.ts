@@ -1,8 +1,8 @@
 /**
- * JSON [Table]: the JSON commands that set, read and remove values. json-edits.ts has those for one type of value.
+ * JSON commands that set, read and remove values. Type-specific commands are in json-edits.ts.
  *
- * No server with JSON can be installed as an oracle. The replies follow the public documents of RedisJSON and valkey-json, and what
- * node-redis and @upstash/redis expect. The texts of errors are ours.
+ * No JSON-capable server is available as a test oracle. Replies follow the public RedisJSON and valkey-json
+ * documentation and what node-redis and @upstash/redis expect. The error messages are our own.
  */
 import { EVENT_MODULE } from '../../config/keyspace-events.ts'
 import { TYPE_JSON } from '../../store/entry.ts'
@@ -30,7 +30,10 @@ function set(request: JsonRequest): Result {
   return text === undefined ? null : 'OK'
 }
 
-/** The text of the document with this value at the path. Undefined: the condition does not hold, or the path has no place. */
+/**
+ * Returns the document text with `json` set at `path`, or undefined if the condition fails or the path cannot be
+ * created.
+ */
 function withValue(
   document: JsonDocument | undefined,
   path: JsonPath,
@@ -48,7 +51,7 @@ function withValue(
   return document.isChanged ? document.result() : undefined
 }
 
-/** A path that ends with a name may add that member to the objects before it. */
+/** If the path ends in a member name, adds that member to each matching parent object. */
 function addMember(document: JsonDocument, { steps }: JsonPath, { bytes, depth }: Json): void {
   const { isDeep, selectors } = steps.at(-1)!
   const last = selectors[0]!
@@ -70,7 +73,7 @@ function addMember(document: JsonDocument, { steps }: JsonPath, { bytes, depth }
   }
 }
 
-/** All or nothing: every new text is made before the first is stored. */
+/** Atomic: all new documents are built before any is stored. */
 function mset(request: JsonRequest): Result {
   const { args, database, effects } = request.call
   if (args.count % 3 !== 1) throw new JsonError("ERR wrong number of arguments for 'json.mset' command")
@@ -169,7 +172,7 @@ function get(request: JsonRequest): Result {
 
 const LAID_OUT_BYTES_MAX = 128 * 2 ** 20
 
-/** Null: a legacy path has no match. */
+/** Returns null if a legacy path has no match. */
 function textAt(document: JsonDocument, { isLegacy, steps }: JsonPath): Buffer | null {
   const matches = document.find(steps)
   if (isLegacy) return matches.length === 0 ? null : document.bytesOf(matches[0]!)
@@ -214,7 +217,7 @@ function type(request: JsonRequest): Result {
   const [path, document] = [request.path(2), request.document()]
   const types = document?.find(path.steps).map((match) => Buffer.from(document.typeOf(match)))
   const result = (path.isLegacy ? types?.[0] : types) ?? null
-  // RedisJSON has one list more in RESP3, and node-redis takes it off.
+  // RedisJSON wraps this reply in an extra array in RESP3, which node-redis unwraps.
   return request.call.reply.protocol === 3 ? [result] : result
 }
 

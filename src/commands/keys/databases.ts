@@ -1,6 +1,6 @@
 /**
- * Databases [Table]: commands on whole databases: count the keys, flush one or all, swap two. Every node runs them on
- * the keys it holds, so they record no effects; only a flush or swap inside a transaction or script does.
+ * DBSIZE, FLUSHDB, FLUSHALL and SWAPDB. Every node runs them on its own keys, so they record no effects, except for a
+ * flush or swap inside a transaction or script.
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -16,7 +16,7 @@ import { isSelectable } from '../connection/connection.ts'
 import { isServed, servedKeyCount } from './served-slots.ts'
 
 const NO_INDEX = Number.NEGATIVE_INFINITY
-/** Limit for the effects of a flush or swap that goes key by key: they travel in one frame. */
+/** Limits the effects of a key-by-key flush or swap, which must fit in one frame. */
 const EFFECTS_BYTES_MAX = 32 * 2 ** 20
 const BYTES_PER_EFFECT = 48
 
@@ -37,7 +37,7 @@ export function isFlushMode(args: Args, at = 1): boolean {
   return args.count === at || (args.count === at + 1 && (args.is(at, 'ASYNC') || args.is(at, 'SYNC')))
 }
 
-/** ASYNC and SYNC do the same, because flushing is fast. */
+/** ASYNC and SYNC behave identically because flushing is fast. */
 function flush(call: Call, logical: number, physical: number): void {
   const { args, node, space } = call
   if (!isFlushMode(args)) {
@@ -53,8 +53,8 @@ function flush(call: Call, logical: number, physical: number): void {
 }
 
 /**
- * The router sends a flush to all nodes, unless it is part of a transaction or script. Then the other owners must apply it as
- * one with the writes around it, so it travels as removals.
+ * The router normally broadcasts a flush to all nodes. Inside a transaction or script, replicas must apply it
+ * atomically with the surrounding writes, so it is replicated as individual removals.
  */
 function removeEach(call: Call, physical: number): void {
   const refs = refsIn(call, physical === ALL_DATABASES ? call.space.databaseMap : [physical], 'flush')
@@ -63,7 +63,10 @@ function removeEach(call: Call, physical: number): void {
   call.reply.ok()
 }
 
-/** The same for a swap: the order of the databases does not travel with effects, so each key moves. It causes no events. */
+/**
+ * Like `removeEach`, for SWAPDB. Effects cannot express a change to the database mapping, so each key is moved. Emits
+ * no keyspace events.
+ */
 function swapEach(call: Call, first: number, second: number): void {
   const { effects, node, reply, space } = call
   const refs = refsIn(call, [first, second], 'swap')
@@ -86,7 +89,10 @@ function swapEach(call: Call, first: number, second: number): void {
   reply.ok()
 }
 
-/** The entries of these physical databases. Undefined: their effects would be too long, and the error is replied. */
+/**
+ * Returns the entries in the given physical databases. Writes an error reply and returns undefined if their effects
+ * would be too large.
+ */
 function refsIn(
   { node, reply, space }: Call,
   databases: { includes(database: number): boolean },

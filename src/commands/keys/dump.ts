@@ -1,6 +1,6 @@
 /**
- * Dump [Table]: DUMP and RESTORE, which move a value between servers in the RDB format (src/rdb/), and the commands that move keys
- * over a connection of their own: MIGRATE, and SYNC for `redis-cli --rdb`.
+ * DUMP and RESTORE, which transfer values in RDB format (src/rdb/), and the commands that transfer keys over a
+ * dedicated connection: MIGRATE, and SYNC for `redis-cli --rdb`.
  */
 
 import { EntryElements } from '../../rdb/entry-elements.ts'
@@ -45,13 +45,14 @@ const FIRST_OPTION_OF_MIGRATE = 6
 const COPIED_BYTES_MAX = 2 ** 20
 
 const scratch = new ByteWriter()
-/** The options of the running RESTORE; -1: not given. */
+/** Options of the current RESTORE; -1 means not given. */
 const request = { replaces: false, isAbsolute: false, idleSeconds: -1, frequency: -1 }
 
 function dump(call: Call): void {
   const ref = call.find(1)
   if (ref === 0) return call.reply.nil()
-  // Any stored value can be dumped on its own. A transaction or script could repeat that faster than the copies are freed.
+  // A top-level DUMP is exempt from the budget. A transaction or script is not, since it could make copies faster than
+  // they are freed.
   const isNested = !call.mayBlock
   if (isNested) call.budget.reserve(call.space.entries.bytesOf(ref))
   scratch.clear()
@@ -61,7 +62,7 @@ function dump(call: Call): void {
     if (length <= COPIED_BYTES_MAX) call.reply.bulk(scratch.bytes, 0, length)
     else call.reply.adoptBulk(scratch.detach(), length)
   } finally {
-    // The limit of replies stops a command by throwing, and the long payload must not stay in memory.
+    // The reply limit aborts a command by throwing, so release the payload here.
     scratch.clear()
   }
 }
@@ -78,7 +79,7 @@ function restore(call: Call): void {
   const refusal = readPayload(call)
   const input = new ByteReader(scratch.bytes, 0, scratch.length)
   const isStored = refusal === undefined && !space.isPast(expiryMs)
-  // The new entry is made beside the old one: only that shows if the value is sound.
+  // Build the new entry before removing the old one, because building it is what validates the value.
   let made = 0
   try {
     if (isStored) {
@@ -127,7 +128,10 @@ function readRestoreOptions(call: Call): string | undefined {
   return undefined
 }
 
-/** Leaves the entry in `scratch`, or returns the error. A short payload can expand to a value of any size. */
+/**
+ * Decodes the payload into `scratch`, or returns an error message. The output is bounded, since a short payload can
+ * expand to any size.
+ */
 function readPayload({ args: { bytes, ends, starts }, budget, node }: Call): string | undefined {
   const version = versionOfPayload(bytes, starts[3]!, ends[3]!)
   if (version === -1) return WRONG_FOOTER
@@ -143,7 +147,10 @@ function readPayload({ args: { bytes, ends, starts }, budget, node }: Call): str
   return bytesMax === collectionBytesMax ? TOO_LARGE : budget.error
 }
 
-/** The store applies no limits of this node, because replicas use the same code. So check the length and the cost of parsing first. */
+/**
+ * Checks length and parsing cost up front. The store does not enforce this node's limits, because replicas use the same
+ * code.
+ */
 function checkStringOrDocument({ budget }: Call): void {
   const elements = new EntryElements(scratch)
   if (elements.type !== TYPE_STRING && elements.type !== TYPE_JSON) return
@@ -152,7 +159,7 @@ function checkStringOrDocument({ budget }: Call): void {
   if (elements.type === TYPE_JSON) compact(elements.bytes.subarray(elements.start, elements.stop), budget)
 }
 
-/** The argument with the word KEYS; 0: there is none. */
+/** Returns the index of the KEYS keyword, or 0 if absent. */
 function findKeysWord({ args }: Call): number {
   for (let i = FIRST_OPTION_OF_MIGRATE; i < args.count; i++) {
     if (args.is(i, 'KEYS')) return i
@@ -196,7 +203,10 @@ function migrate(call: Call): void {
   else node.transfers.migrate(session, migration)
 }
 
-/** A real replica would wait for the writes that follow the snapshot. It is known by asking for more than the file. */
+/**
+ * Accepts only RDB-ONLY and CAPA. Any other option indicates a real replica, which would expect a write stream after
+ * the snapshot.
+ */
 function configureReplication({ args, reply, session }: Call): void {
   if (args.count % 2 === 0) return reply.error(SYNTAX_ERROR)
   for (let i = 1; i < args.count; i += 2) {

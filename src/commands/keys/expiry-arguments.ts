@@ -1,12 +1,12 @@
 /**
- * Expiry arguments [Rule]: reads the times of commands (EX, PX, EXAT, PXAT and the plain numbers of SETEX or EXPIRE) as
- * absolute wall milliseconds, with Redis' range checks. int64 limits are exact.
+ * Parses expiry arguments (EX, PX, EXAT, PXAT, and the bare numbers of SETEX and EXPIRE) into absolute wall-clock
+ * milliseconds, with the same exact int64 range checks as Redis.
  */
 import type { Args } from '../../../resp/index.ts'
 import { INT64_MAX, INT64_MIN, NOT_AN_INTEGER } from '../arguments.ts'
 import type { Call } from '../call.ts'
 
-/** How the amount is to be read; 0 = no such option. */
+/** Expiry modes. 0 means no expiry option. */
 export const EXPIRY_EX = 1
 export const EXPIRY_PX = 2
 export const EXPIRY_EXAT = 3
@@ -15,7 +15,7 @@ export const EXPIRY_PXAT = 4
 /** Up to this many milliseconds, a time is exact as a double, even after the current time is added. */
 const PLAIN_MS_MAX = 4e15
 
-/** The expiry option at argument i, or 0 if it is none. */
+/** Returns the expiry mode named by argument i, or 0 if it is not an expiry option. */
 export function expiryWord(args: Args, i: number): number {
   const length = args.length(i)
   if (length === 2) return args.is(i, 'EX') ? EXPIRY_EX : args.is(i, 'PX') ? EXPIRY_PX : 0
@@ -24,8 +24,8 @@ export function expiryWord(args: Args, i: number): number {
 }
 
 /**
- * The absolute time of argument i under `word`, or NaN; then the error is replied. Amounts below `amountMin`
- * are refused: SET needs a positive one, HEXPIRE takes 0, and EXPIRE takes any.
+ * Converts argument i to an absolute time according to `mode`. Writes an error reply and returns NaN if it is invalid
+ * or below `amountMin`: SET requires a positive value, HEXPIRE allows 0, and EXPIRE allows any.
  */
 export function readExpiry(call: Call, i: number, word: number, amountMin = 1): number {
   const amount = call.integer(i)

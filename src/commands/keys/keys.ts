@@ -1,6 +1,6 @@
 /**
- * Keys [Table]: commands on keys of any type: remove, count, touch, TYPE. Expiry, RENAME, SCAN, SORT, OBJECT and whole
- * databases have their own files and join the table here.
+ * Generic key commands: DEL, UNLINK, EXISTS, TOUCH and TYPE. Also aggregates the expiry, RENAME, DUMP, SCAN, SORT,
+ * OBJECT and database commands from their own files.
  */
 
 import { TYPE_NAMES } from '../../store/entry.ts'

@@ -1,4 +1,6 @@
-/** Object [Table]: OBJECT and its sub-commands: metadata of a value. None of them counts as an access to the key. */
+/**
+ * OBJECT and its subcommands, which inspect a value's metadata without counting as an access to the key.
+ */
 import { valueTypeOf } from '../../store/entry-codec.ts'
 import { idleSeconds, lfuCounter, lruClock } from '../../store/eviction/access.ts'
 import type { Call } from '../call.ts'
@@ -73,7 +75,7 @@ function frequency(call: Call): void {
   call.reply.integer(lfuCounter(call.space.entries.accessOf(ref), call.nowMs, decayMinutes))
 }
 
-/** The entry of the key, or 0; then nil is replied. */
+/** Returns the key's entry. Writes nil and returns 0 if it does not exist. */
 function find(call: Call): number {
   const ref = findUnnoticed(call, 2)
   if (ref === 0) call.reply.nil()

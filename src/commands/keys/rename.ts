@@ -1,7 +1,6 @@
 /**
- * Rename [Table]: moves a value to another key or database (RENAME, RENAMENX, MOVE), and COPY. A moved value is
- * transferred without copying, here and at the other owners. Only an owner that lacks the value is sent the whole
- * entry.
+ * RENAME, RENAMENX, MOVE and COPY. A moved value is transferred without copying, both locally and on replicas. The full
+ * entry is sent only to an owner that lacks the value.
  */
 import type { Origin } from '../../store/effects/effect-log.ts'
 import { copyEntry } from '../../store/entry-codec.ts'
@@ -48,7 +47,7 @@ function renameKey(call: Call, keepsTarget: boolean): number {
   return RENAMED
 }
 
-/** Moves the entry of the key at argument `from` to the key at argument `to`, which must have none. */
+/** Moves the entry from the key at argument `from` to the key at argument `to`, which must not exist. */
 function handOver(call: Call, source: number, from: number, toDatabase: number, to: number): void {
   const { args, space, effects } = call
   const origin = originOf(call, source, from, false)
@@ -128,7 +127,10 @@ function copy(call: Call): void {
 
 const NO_DATABASE = -1
 
-/** The physical database for the number at argument i, or NO_DATABASE; then the error is replied. */
+/**
+ * Maps the database number at argument i to a physical database. Writes an error reply and returns NO_DATABASE if
+ * invalid.
+ */
 function readDatabase(call: Call, i: number): number {
   const logical = call.integer(i)
   if (logical !== logical) call.reply.error(NOT_AN_INTEGER)

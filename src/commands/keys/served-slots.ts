@@ -1,6 +1,6 @@
 /**
- * Served slots [Rule]: which keys count when a command asks for all keys. A node that stands alone counts every key. In
- * a mesh each node counts the slots it serves and leaves out its copies of other slots.
+ * Determines which keys are visible to whole-keyspace commands. A standalone node includes every key. In a mesh, each
+ * node includes only the slots it serves, not its replicas of other slots.
  */
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
@@ -10,7 +10,7 @@ export function isServed(served: Uint8Array | null, slot: number): boolean {
   return served === null || served[slot] === 1
 }
 
-/** Keys of the call's database in served slots. */
+/** Counts the current database's keys in served slots. */
 export function servedKeyCount(call: Call): number {
   const { database, node, space } = call
   if (node.servedSlots === null) return space.keyCount[database]!
@@ -19,7 +19,7 @@ export function servedKeyCount(call: Call): number {
     : countOne(space, node.servedSlots, database)
 }
 
-/** Keys of all databases in served slots. */
+/** Counts the keys of all databases in served slots. */
 export function countAll(space: Keyspace, served: Uint8Array | null): number {
   let total = 0
   for (let slot = 0; slot < SLOT_COUNT; slot++) if (isServed(served, slot)) total += space.index.countOf(slot)
@@ -39,7 +39,10 @@ function countOne(space: Keyspace, served: Uint8Array, database: number): number
   return total
 }
 
-/** True if no other database has keys. Then the index's counts per slot, which cover all databases, are right. */
+/**
+ * True if no other database has keys, in which case the index's per-slot counts (which span all databases) can be used
+ * directly.
+ */
 function isOnlyDatabase(space: Keyspace, database: number): boolean {
   for (let other = 0; other < space.keyCount.length; other++) {
     if (other !== database && space.keyCount[other] !== 0) return false

@@ -1,6 +1,6 @@
 /**
- * Times to live [Table]: sets, reads and removes the expiry of keys. Stored and replicated expiries are always
- * absolute. An expiry in the past deletes the key.
+ * Key expiry commands: the EXPIRE and TTL families, and PERSIST. Expiries are always stored and replicated as absolute
+ * times. An expiry in the past deletes the key.
  */
 import { INT64_MAX } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC } from '../call.ts'
@@ -37,7 +37,7 @@ function expire(call: Call, word: number): void {
   call.reply.integer(1)
 }
 
-/** NX, XX, GT and LT, from argument 3 up to `end`. */
+/** Parses NX, XX, GT and LT from argument 3 up to `end`. */
 export function readConditions(call: Call, end: number): number {
   const args = call.args
   let conditions = 0
@@ -91,7 +91,7 @@ function timeToLive(call: Call, isInSeconds: boolean, isAbsolute: boolean): void
   else replyExpiry(call, call.space.entries.expiryOf(ref), isInSeconds, isAbsolute)
 }
 
-/** Replies the time to live or the absolute expiry, in the wanted unit; seconds are rounded to the nearest. */
+/** Writes the TTL or absolute expiry in the requested unit. Seconds are rounded to the nearest integer. */
 export function replyExpiry(call: Call, expiryMs: number, isInSeconds: boolean, isAbsolute: boolean): void {
   if (expiryMs === 0) return call.reply.integer(NO_EXPIRY)
   const fromMs = isAbsolute ? 0 : call.nowMs

@@ -1,6 +1,5 @@
 /**
- * Untouched lookup [Rule]: finds a key without marking it as used (EXISTS, TYPE, TTL, OBJECT ...). Hits and misses are
- * counted as for any read, but the key's access clock does not change.
+ * Key lookups that count hits and misses but do not update the access clock (EXISTS, TYPE, TTL, OBJECT, ...).
  */
 import { type Call, NOTIFY_KEY_MISS } from '../call.ts'
 
@@ -15,7 +14,7 @@ export function findUntouched(call: Call, i: number): number {
   return ref
 }
 
-/** As `findUntouched`, but without a keyspace event for a miss (OBJECT). */
+/** Like `findNoTouch`, but emits no keyspace event on a miss. Used by OBJECT. */
 export function findUnnoticed(call: Call, i: number): number {
   const ref = call.peek(i)
   if (ref !== 0) call.space.stats.hits++

@@ -1,11 +1,10 @@
 /**
- * Walk keys [Table]: commands that scan the keys of a database: KEYS all at once, SCAN in portions, RANDOMKEY for a
- * single key.
+ * KEYS, SCAN and RANDOMKEY.
  *
- * A SCAN cursor is a position in the order of slots and hashes: 14 bits of slot, then the top 17 bits of the next hash.
- * It fits in 31 bits as cursors of Redis do, because clients rely on that (Bottleneck computes `~~cursor`). Growing tables
- * keep that order, so a key that exists from start to end of the scan is returned. In a mesh a node scans only the
- * slots it serves, and SCAN returns the cursor of the first slot that is not served here.
+ * A SCAN cursor is a position in (slot, hash) order: 14 bits of slot, then the top 17 bits of the next hash. Like Redis
+ * cursors it fits in 31 bits, which clients rely on (Bottleneck computes `~~cursor`). Table growth preserves this
+ * order, so any key that exists for the whole scan is returned. In a mesh, a node scans only the slots it serves, and
+ * returns a cursor to the first slot it does not serve.
  */
 
 import { matchesAll, matchesGlob } from '../../config/glob.ts'
@@ -17,13 +16,13 @@ import { type Command, READONLY } from '../command.ts'
 import { ElementScan } from '../element-scan.ts'
 import { countAll, isServed, servedKeyCount } from './served-slots.ts'
 
-/** The low bits of a hash, which a cursor leaves out. */
+/** Number of low hash bits omitted from a cursor. */
 const DROPPED_BITS = 15
 export const CURSORS_PER_SLOT = 2 ** (32 - DROPPED_BITS)
 /** One SCAN call may visit this many entries, or more with a large COUNT. Entries of other databases count too. */
 const VISITS_MIN = 1000
 const VISITS_PER_COUNT = 10
-/** After this many random draws RANDOMKEY searches instead: other databases may hold almost all keys. */
+/** After this many failed samples, RANDOMKEY falls back to a search, since other databases may hold almost all keys. */
 const DRAWS_MAX = 64
 
 const options = new ElementScan()
@@ -66,7 +65,7 @@ function typeNamed(call: Call, i: number): number {
   return NO_TYPE
 }
 
-/** Fills `portion` with about `count` entries of the database from the cursor on. Returns the next cursor. */
+/** Fills `batch` with about `count` entries of the current database, starting at `cursor`. Returns the next cursor. */
 function gather(call: Call, cursor: number, count: number): number {
   const { index, entries } = call.space
   const { database, node } = call
@@ -77,7 +76,7 @@ function gather(call: Call, cursor: number, count: number): number {
   portion.length = 0
   while (slot < SLOT_COUNT) {
     const isHere = isServed(servedSlots, slot)
-    // A script cannot go on at another node: with that cursor it would loop for ever.
+    // A script cannot continue on another node, so it would loop forever on that cursor.
     if (!isHere && call.session.caller === null) return slot * CURSORS_PER_SLOT + (hash >>> DROPPED_BITS)
     if (isHere && index.countOf(slot) !== 0) {
       if (portion.length >= count || visitsLeft <= 0) return slot * CURSORS_PER_SLOT + (hash >>> DROPPED_BITS)
@@ -143,7 +142,7 @@ function randomKey(call: Call): void {
   call.reply.nil()
 }
 
-/** A random entry of the database, each with the same probability. The served slots must have at least one. */
+/** Picks a uniformly random entry of the database. The served slots must contain at least one. */
 function randomEntry(call: Call): number {
   const { node, space, database } = call
   const { index, entries } = space

@@ -1,6 +1,6 @@
 /**
- * List moves and waits [Table]: takes elements from the first non-empty of several lists, and moves elements between
- * two lists. The blocking variants of both block the client while there is nothing to take (session/waiters.ts).
+ * Multi-key list commands: popping from the first non-empty list and moving elements between lists, with their blocking
+ * variants (session/waiters.ts).
  */
 
 import { copyBytes } from '../../../resp/index.ts'
@@ -27,7 +27,7 @@ import { dropFromEnd, takeFromEnd } from './list-ends.ts'
 const CARRIER_BYTES = 4096
 
 const cursor = reusable(new ListCursor())
-/** Holds a short element on its way from one list to the other. */
+/** Temporary storage for a short element being moved between lists. */
 const carrier: Buffer = Buffer.alloc(CARRIER_BYTES)
 
 function lmove(call: Call): void {
@@ -47,7 +47,7 @@ function brpoplpush(call: Call): void {
   if (timeoutMs !== REFUSED_TIMEOUT) move(call, false, true, timeoutMs)
 }
 
-/** True if arguments 3 and 4 are each LEFT or RIGHT. Otherwise the error is replied. */
+/** Checks that arguments 3 and 4 are each LEFT or RIGHT. Otherwise writes a syntax error and returns false. */
 function hasEnds(call: Call): boolean {
   if (isEnd(call, 3) && isEnd(call, 4)) return true
   call.reply.error(SYNTAX_ERROR)

@@ -1,4 +1,6 @@
-/** List edits [Table]: replaces, inserts, removes and finds elements anywhere in a list. */
+/**
+ * LSET, LINSERT, LREM and LPOS: commands that operate on arbitrary positions in a list.
+ */
 import { TYPE_LIST } from '../../store/entry.ts'
 import { ListCursor, listErase, listInsert, listLength, listSet } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'
@@ -102,7 +104,7 @@ function lpos(call: Call): void {
   else if (found === 0) reply.nil()
 }
 
-/** Writes the indexes of up to `countMax` matches as the options say. Returns their number. */
+/** Writes the indexes of up to `countMax` matches, honoring RANK and MAXLEN. Returns how many were written. */
 function replyMatches(call: Call, ref: number, countMax: number): number {
   const args = call.args
   const start = args.starts[2]!
@@ -138,7 +140,7 @@ function readSearch(call: Call): boolean {
     let refusal = ''
     if (i + 1 === args.count) refusal = SYNTAX_ERROR
     else if (args.is(i, 'RANK')) {
-      // Redis negates the lowest integer in 64 bits, which leaves it negative: all matches count, and COUNT is ignored.
+      // In Redis, negating INT64_MIN overflows and stays negative, so all matches are returned and COUNT is ignored.
       search.hasLowestRank = value <= INT64_LOWEST && call.bigInteger(i + 1) === INT64_MIN
       search.rank = search.hasLowestRank ? -1 : value
       if (value !== value) refusal = NOT_AN_INTEGER

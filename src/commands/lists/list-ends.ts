@@ -1,6 +1,6 @@
 /**
- * List ends [Rule]: takes elements from one end of a list, the common step of LPOP, LMPOP, BLPOP and the like. It
- * writes the elements to the reply, then makes the change, its events and, for `declared` rows, its effects.
+ * Pops elements from one end of a list, for LPOP, LMPOP, BLPOP and similar commands. Writes the reply first, then
+ * applies the change, emits events and, for `declared` commands, records effects.
  */
 import { ListCursor, listDrop, listLength } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'
@@ -8,7 +8,7 @@ import { type Call, NOTIFY_GENERIC, NOTIFY_LIST } from '../call.ts'
 
 const cursor = reusable(new ListCursor())
 
-/** Replies `count` (1..length) elements of the list at argument i, outermost first, and removes them. */
+/** Writes `count` (1..length) elements of the list at argument i to the reply, outermost first, and removes them. */
 export function takeFromEnd(call: Call, ref: number, i: number, atHead: boolean, count: number): void {
   const reply = call.reply
   cursor.seek(call.space, ref, atHead ? 0 : listLength(call.space, ref) - 1)
@@ -21,7 +21,7 @@ export function takeFromEnd(call: Call, ref: number, i: number, atHead: boolean,
   dropFromEnd(call, ref, i, atHead, count)
 }
 
-/** Removes `count` (1..length) elements. An empty list is removed with its key. */
+/** Removes `count` (1..length) elements, and deletes the key if the list becomes empty. */
 export function dropFromEnd(call: Call, ref: number, i: number, atHead: boolean, count: number): void {
   const space = call.space
   const isDeclared = call.row.effect === 'declared'

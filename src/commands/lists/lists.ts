@@ -1,6 +1,6 @@
 /**
- * Lists [Table]: pushes, pops and reads at the ends of a list and by position. Search and edits inside a list are in
- * list-edits.ts; moves between lists and blocking commands are in list-blocking.ts.
+ * Basic list commands: push, pop, trim and reads by index. Searches and in-place edits are in list-edits.ts; moves and
+ * blocking commands are in list-blocking.ts.
  */
 import { TYPE_LIST } from '../../store/entry.ts'
 import { ListCursor, listCreate, listDrop, listLength, listPush } from '../../store/lists/list.ts'

@@ -1,7 +1,6 @@
 /**
- * Mesh chaos [Table]: MESH CHAOS: sets network faults between this node and its peers at run time, to test and to show
- * how a mesh reacts. Disabled unless enable-debug-command allows it. src/transport/fault-injection.ts implements the
- * faults.
+ * MESH CHAOS: injects network faults between this node and its peers at runtime, for tests and demos. Requires
+ * enable-debug-command. The faults are implemented in src/transport/fault-injection.ts.
  */
 import { joinAddress } from '../../../gossip/index.ts'
 import { anyAddress, type Fault, type Faults } from '../../transport/fault-injection.ts'
@@ -15,7 +14,7 @@ export const NOT_A_SHARE = 'ERR percent must be a number from 0 to 100'
 const NOT_A_DELAY = 'ERR delays must be milliseconds from 0 to 600000, minimum first'
 const DELAY_MS_MAX = 600_000
 
-/** `words`: the arguments before the peer names: MESH CHAOS, the name of the part and its own arguments. */
+/** `fixedArgCount` is the number of arguments before the peer names, including MESH CHAOS and the subcommand. */
 interface Part {
   readonly words: number
   /** Whether peer names may follow, must follow or must not follow. */
@@ -74,7 +73,7 @@ function fits({ peers, words }: Part, count: number): boolean {
   return peers === 'some' ? count > words : count >= words
 }
 
-/** The address at which another node, given by name or id, listens for peers. */
+/** Resolves a peer's name or id to its bus address. */
 function addressOf({ node }: Call, name: string): Address | undefined {
   const peer = node.mesh.nodes().find((one) => !one.isSelf && (one.name === name || one.id === name))
   return peer === undefined ? undefined : joinAddress(peer.busHost, peer.busPort)
@@ -149,7 +148,7 @@ function status(call: Call, faults: Faults): void {
   }
 }
 
-/** NaN if the text is no unsigned decimal number. */
+/** Returns NaN unless the text is an unsigned decimal number. */
 function numberOf(text: string): number {
   return /^[0-9]{1,9}(\.[0-9]{1,6})?$/.test(text) ? Number(text) : Number.NaN
 }

@@ -1,6 +1,6 @@
 /**
- * Mesh slots [Table]: MESH REBALANCE STATUS and MESH SLOTS: the progress of slots that move to or from this node, and
- * the state of each slot here. Neither moves slots: the ring places them by the members and their weights.
+ * MESH REBALANCE STATUS and MESH SLOTS: report slot migration progress and the local state of each slot. Both are
+ * read-only; the ring assigns slots based on membership and weights.
  */
 import { SLOT_STATES, type SlotState } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'

@@ -1,7 +1,7 @@
 /**
- * Mesh [Table]: MESH: what Redis Cluster has no commands for. Members and their status, the owners of a key and why
- * they own it, hints, limits, and the consistency levels of this connection. Replies are for people to read: lists of
- * maps with full names.
+ * The MESH command, for features with no Redis Cluster equivalent: member status, key ownership, hints, limits and
+ * per-connection consistency levels. Replies are meant to be human-readable, so they use maps with descriptive field
+ * names.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { placementText } from '../../log/placement-sentences.ts'
@@ -163,7 +163,7 @@ function keyGroups({ reply, space }: Call): void {
   for (const pattern of space.groups.patterns) reply.bulkText(pattern)
 }
 
-/** For clients that may not run CONFIG GET. */
+/** Exposes the request size limits to clients that lack permission for CONFIG GET. */
 function maxLengths({ node, reply }: Call): void {
   const pairs = node.config.get(['client-query-buffer-limit', 'proto-max-bulk-len'])
   reply.map(pairs.length / 2)
@@ -309,7 +309,7 @@ function scope({ args, reply, session }: Call): void {
   reply.ok()
 }
 
-/** A malformed context counts as OFF, as the W3C rules demand: it must not make the client's pipeline fail. */
+/** A malformed trace context is treated as OFF, as the W3C spec requires. It must not fail the client's pipeline. */
 function trace({ args, reply, session }: Call): void {
   const isShort = args.ends[2]! - args.starts[2]! <= TRACEPARENT_LENGTH_MAX
   session.traceparent = isShort ? parseTraceparent(args.text(2)) : null
@@ -329,8 +329,8 @@ function writeWords(reply: ReplyWriter, name: string, words: readonly string[]):
   for (const word of words) reply.bulkUtf8(word)
 }
 
-// MESH ITEM: a key's value with its version, term and expiry. The read uses the consistency level of the connection. Of values
-// that are no strings, only the type is returned.
+// MESH ITEM: returns a key's value with its version, term and expiry, read at the connection's consistency level. The
+// value is nil for non-string types.
 
 function item(call: Call): void {
   const { entries } = call.space
@@ -354,8 +354,8 @@ function item(call: Call): void {
   reply.integer(entries.expiryOf(ref))
 }
 
-// MESH REPAIR: compares this node with the other owners of its keys now instead of on schedule, and reports what comparisons have
-// found. src/replication/anti-entropy/ does the comparing.
+// MESH REPAIR: triggers anti-entropy with the other owners immediately, or reports its results. See
+// src/replication/anti-entropy/.
 
 const NOT_A_SLOT = 'ERR Invalid or out of range slot'
 const NO_OWNERS = 'ERR there is no other owner to compare with'

@@ -1,7 +1,7 @@
 /**
- * Pub/sub [Table]: SUBSCRIBE, PUBLISH and PUBSUB with their variants. SUBSCRIBE replies one push message per name, so
- * that RESP3 clients can tell these messages from replies. The node's Channels keep the subscriptions and deliver
- * messages. They also know how many subscribers the other nodes have, so no count has to wait.
+ * SUBSCRIBE, PUBLISH, PUBSUB and their variants. SUBSCRIBE sends one push message per name, so that RESP3 clients can
+ * distinguish these from regular replies. `Channels` stores the subscriptions and delivers messages. It also tracks
+ * subscriber counts on other nodes, so counting needs no round trip.
  */
 import type { Kind } from '../../session/session.ts'
 import type { Call } from '../call.ts'
@@ -19,7 +19,7 @@ import {
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
 import { hasMeshScope, replyWhenCounted } from '../mesh-scope.ts'
 
-/** Acknowledgements count channels and patterns together, and shard channels separately. */
+/** Acknowledgments count channels and patterns together, and shard channels separately. */
 function subscriptionCount(call: Call, kind: Kind): number {
   const subscriptions = call.session.subscriptions
   if (subscriptions === null) return 0
@@ -79,7 +79,7 @@ function unsubscribeFromAll(call: Call, kind: Kind, word: string): void {
   if (names.length === 0) confirm(call, kind, word, null)
 }
 
-/** Replies to one name of a (un)subscribe command; null: there was nothing to unsubscribe from. */
+/** Acknowledges one name of a subscribe or unsubscribe command. `name` is null if there was nothing to unsubscribe from. */
 function confirm(call: Call, kind: Kind, word: string, name: string | null): void {
   const reply = call.reply
   reply.push(3)

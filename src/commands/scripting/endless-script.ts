@@ -1,4 +1,6 @@
-/** Endless script [Rule]: when a script in a mesh has run for too long or exceeded its budget, and how it ends if it has written. */
+/**
+ * Timeout and rollback for mesh scripts that run too long or exceed their memory budget.
+ */
 import type { Script } from '../../scripting/script.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { requestFields } from '../../session/request-fields.ts'
@@ -10,16 +12,16 @@ export const ROLLED_BACK =
   "ERR Script killed: it ran longer than 'busy-timeout', or wrote more than can be replicated at once. Nothing was written. Fix the script, or split its work."
 export const ROLLED_BACK_OVER_BUDGET =
   'ERR the script needs more memory than request-memory-limit allows. Nothing was written. Split its work.'
-/** With a shorter `busy-timeout` the peers wait about this long anyway. */
+/** Peers wait about this long even if `busy-timeout` is shorter. */
 const TIMEOUT_MS_MIN = 1000
 
-/** A node that is alone waits for ever, as Redis does. */
+/** A standalone node never times out a script, as in Redis. */
 export function timeoutMsOf({ config, router }: NodeState): number {
   if (router === null) return Number.POSITIVE_INFINITY
   return Math.max(config.number('busy-timeout') * 1000, TIMEOUT_MS_MIN)
 }
 
-/** Takes back the writes of a script that was stopped, and those of its transaction. */
+/** Rolls back the writes of a killed script and of its enclosing transaction. */
 export function rollBack(executor: Executor, session: Session, script: Script): void {
   const { log } = executor.call.node
   undoWrites(executor.call.node, executor.call.versionBeforeRequest)
@@ -34,9 +36,9 @@ export function rollBack(executor: Executor, session: Session, script: Script): 
 }
 
 /**
- * Call at the end of a transaction or script. If one of its writes was refused for lack of budget, this takes back the earlier ones
- * and returns true. A node that is alone, or whose replicas are behind, has no other copy to go back to: there the earlier writes stay,
- * as after any command that fails in a transaction of Redis.
+ * Call at the end of a transaction or script. If one of its writes exceeded the budget, rolls back the earlier writes
+ * and returns true. A standalone node, or one whose replicas lag, has no copy to restore from. It keeps the earlier
+ * writes, as Redis does when a command in a transaction fails.
  */
 export function rollBackIfOverBudget(
   { budget, node, versionBeforeRequest }: Call,

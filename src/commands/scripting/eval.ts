@@ -1,4 +1,6 @@
-/** Eval [Table]: the commands that run a script or a function: EVAL, EVALSHA, FCALL and their read-only forms. */
+/**
+ * EVAL, EVALSHA, FCALL and their read-only variants.
+ */
 
 import { SHA_LENGTH } from '../../scripting/script-cache.ts'
 import { isShownHere } from '../../session/monitors.ts'
@@ -43,7 +45,6 @@ function keyCountError(call: Call, by: ScriptName): string {
   return `ERR Number of keys can't be ${keyCount < 0 ? 'negative' : 'greater than number of args'}`
 }
 
-/** A command and its read-only form. */
 function pair(name: string, by: ScriptName, first: string, since: string, summary: string): Command[] {
   const flags = NOSCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS | MOVABLE_KEYS
   const common = {

@@ -1,4 +1,6 @@
-/** Function [Table]: FUNCTION and its sub-commands, which manage the function libraries of all nodes. */
+/**
+ * FUNCTION and its subcommands, which manage function libraries across all nodes.
+ */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { matchesName } from '../../config/glob.ts'
 import { SCRIPT_FLAG_NAMES } from '../../lua/redis/script-flags.ts'
@@ -15,7 +17,7 @@ import { kill, queryOtherNodes, replyWhenShared } from './mesh-wide.ts'
 
 const POLICIES: readonly InstallPolicy[] = ['APPEND', 'REPLACE', 'FLUSH']
 
-/** Libraries are state of the whole mesh, so a minority must not change them. */
+/** Libraries are mesh-wide state, so a minority partition must not change them. */
 function withMajority(change: (call: Call) => void): (call: Call) => void {
   return (call) => {
     const refusal = call.node.scripting.peers?.refusesLibraryChange()

@@ -1,10 +1,10 @@
 /**
- * Long script [Machine]: a script that runs in a thread, while the main thread runs its commands and keeps the node answering.
- * The node is paused meanwhile (scheduling/pause.ts), so the script is as atomic as a short one.
+ * Runs a long script on a worker thread while the main thread executes its commands and keeps the node responsive.
+ * Other data access is paused (scheduling/pause.ts), so the script stays atomic.
  *
- *   at first                       other requests wait
+ *   initially                      other requests wait
  *   after busy-reply-threshold     other requests get -BUSY
- *   after busy-timeout, in a mesh  a script that has not written is killed; else it is rolled back, as soon as that is safe
+ *   after busy-timeout, in a mesh  the script is killed or, if it has written, rolled back as soon as that is safe
  */
 import type { Args } from '../../../resp/index.ts'
 import type { LogFields } from '../../log/log.ts'
@@ -28,7 +28,10 @@ import type { ScriptCalls } from './script-calls.ts'
 
 const KILLED = 'ERR Script killed by user with SCRIPT KILL...'
 const TIMED_OUT = "ERR Script killed: it ran longer than 'busy-timeout'"
-/** The script is held for this long while the other owners are asked. By then gossip suspects one that has just died. */
+/**
+ * How long the script is suspended while the other owners are queried. Long enough for gossip to suspect an owner that
+ * just died.
+ */
 const QUERY_MS = 3000
 const QUERY_INTERVAL_MS = 10_000
 
@@ -50,10 +53,10 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
   #isKilled = false
   #isReported = false
   #isRollingBack = false
-  /** How long the script had run when the other owners were last asked. */
+  /** The script's elapsed time when the other owners were last queried. */
   #queriedMs = Number.NEGATIVE_INFINITY
 
-  /** Takes over the running command of the executor. */
+  /** Takes over the executor's current command. */
   constructor(executor: Executor, calls: ScriptCalls, script: Script, startUs: number) {
     const { args, node, row, session } = executor.call
     this.script = script
@@ -108,7 +111,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
 
   #kill(error: string): void {
     this.#isKilled = true
-    // The end is near: the request that follows the KILL must not get -BUSY.
+    // The script is about to end, and the request after the KILL must not get -BUSY.
     this.#node.pause.stage = 'waiting'
     this.#thread.interrupt(error)
   }
@@ -181,7 +184,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     this.#calls.replies.reset(true)
     this.resume(() => {
       const start = session.writer.mark()
-      // The script may have ended by itself while it was held.
+      // The script may have finished on its own while it was held.
       if (this.#isRollingBack) session.writer.error(ROLLED_BACK)
       else if (isOverBudget) session.writer.error(ROLLED_BACK_OVER_BUDGET)
       else session.writer.raw(reply, 0, reply.length)

@@ -1,5 +1,5 @@
 /**
- * Mesh-wide [Rule]: the steps of SCRIPT and FUNCTION that concern all nodes: changes of a catalog, and the search for a long
+ * The parts of SCRIPT and FUNCTION that involve all nodes: propagating catalog changes and locating a running long
  * script.
  */
 import type { Catalog, CatalogEntry } from '../../scripting/catalog.ts'
@@ -16,7 +16,7 @@ function pendingReply({ mayBlock, session }: Call, start: number): PendingReply 
   return mayBlock && !session.isProxied ? { session, start } : null
 }
 
-/** Replies with `name`, or OK, when the other nodes have the changes. */
+/** Replies with `name`, or OK, once the other nodes have received the changes. */
 export function replyWhenShared(
   call: Call,
   catalog: Catalog,
@@ -29,7 +29,10 @@ export function replyWhenShared(
   call.node.scripting.peers?.share(catalog, entries, pending)
 }
 
-/** This node runs no script and has replied so, from `start` on. The script may run on another node. */
+/**
+ * Checks whether a peer is running a script. Called when none runs locally, after the local reply was written at
+ * `start`.
+ */
 export function queryOtherNodes(call: Call, command: string, start: number): void {
   const pending = pendingReply(call, start)
   if (pending !== null) call.node.scripting.peers?.queryRunning(command, pending)

@@ -1,6 +1,6 @@
 /**
- * Script calls [Machine]: runs the commands of a script (`redis.call`), as dispatch does for a client. The checks and their order
- * are those of Redis. A command of a script never waits and is never forwarded: it runs here and now, or it is refused.
+ * Dispatches the commands that a script issues with `redis.call`, applying the same checks in the same order as Redis.
+ * These commands never block and are never forwarded: they run locally and immediately, or are rejected.
  */
 
 import type { Args, ReplyWriter } from '../../../resp/index.ts'
@@ -21,7 +21,7 @@ import type { Executor } from '../execute.ts'
 import { noRoomError, writeRefusal } from '../write-refusals.ts'
 
 export class ScriptCalls implements ScriptScope {
-  /** The replies of this run, one after the other. */
+  /** The concatenated replies of the current run. */
   readonly replies: ReplyWriter
   flags = 0
   slot = -1
@@ -30,7 +30,7 @@ export class ScriptCalls implements ScriptScope {
   readonly #node: NodeState
   readonly #executor: Executor
   readonly #table: CommandTable
-  /** A session of its own, so that SELECT in a script does not change the database of the client. */
+  /** A separate session, so that SELECT in a script does not change the client's database. */
   readonly #session = ownSession()
 
   constructor(executor: Executor) {
@@ -68,7 +68,7 @@ export class ScriptCalls implements ScriptScope {
     if ((row.flags & WRITE) !== 0) this.hasWritten = true
     this.replies.protocol = kind === 'resp2' ? 2 : 3
     this.#executor.executeForScript(this.#session, row, args)
-    // The look-ahead remembers the keys of MGET and MSET by their offsets, and the next command reuses these bytes.
+    // The lookahead caches MGET and MSET keys by offset, and the next command reuses this buffer.
     if (row.keys.last < 0) this.#node.space.ahead.forget()
   }
 
@@ -82,7 +82,7 @@ export class ScriptCalls implements ScriptScope {
   #refusalOf(row: CommandRow, args: Args): string | undefined {
     const { flags } = row
     if (!row.acceptsCount(args.count)) return 'ERR Wrong number of args calling Redis command from script'
-    // A peer may not administer this node, neither directly nor by a script. Nor may a script get around an HTTP token.
+    // Scripts must not let a peer administer this node, or let an HTTP client bypass its token's restrictions.
     if (
       (flags & NOSCRIPT) !== 0 ||
       ((flags & ADMIN) !== 0 && (this.#session.isProxied || this.#session.caller!.isHttp))
@@ -99,10 +99,10 @@ export class ScriptCalls implements ScriptScope {
     }
     const { router, scripting } = this.#node
     const isWrite = (flags & WRITE) !== 0
-    // The effects of a script that does not end would grow for ever.
+    // Disk errors apply even after the first write; otherwise a runaway script's effects would grow without bound.
     const refusal = this.hasWritten ? this.#node.disk?.writeRefusal : isWrite && writeRefusal(this.#node)
     if (isWrite && refusal) return refusal
-    // After the first write, a refusal would leave the work of the script half done.
+    // Check memory only before the first write; failing later would leave the script half applied.
     const needsMemory = (flags & DENYOOM) !== 0 && !this.hasWritten && (this.flags & NO_SHEBANG) !== 0
     if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(row, args)))
       return noRoomError(this.#node)

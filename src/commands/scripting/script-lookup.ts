@@ -1,5 +1,5 @@
 /**
- * Script lookup [Rule]: finds the script that a request names in its first argument: by its text, its SHA-1 or its function name.
+ * Resolves a request's first argument (source text, SHA-1 or function name) to a script.
  */
 import type { Args } from '../../../resp/index.ts'
 import { NO_WRITES } from '../../lua/redis/script-flags.ts'
@@ -17,7 +17,7 @@ export function resolveScript({ cache, libraries }: Scripting, by: ScriptName, a
   return typeof cached === 'string' ? cached : cache.use(cached)
 }
 
-/** True if the request needs the quorum of a write. A script does, unless it runs read-only or declares `no-writes`. */
+/** True if the request needs a write quorum. Scripts do, unless they run read-only or declare `no-writes`. */
 export function needsWriteQuorum(scripting: Scripting, row: CommandRow, args: Args): boolean {
   if ((row.flags & SCRIPT_MAY_WRITE) === 0) return (row.flags & WRITE) !== 0
   const script = resolveScript(scripting, row.script!, args)

@@ -1,9 +1,10 @@
 /**
- * Script runner [Machine]: runs a script in the main thread, where nearly all scripts end.
+ * Runs scripts on the main thread, where nearly all of them finish.
  *
- * A script that takes long would block the event loop. So the runner gives up the run and starts it again in a thread
- * (long-script.ts). The replies so far are the journal: the thread answers the first calls from it, and no command runs twice.
- * There each call costs two hand-overs between threads, so a script that makes many calls stays here for longer.
+ * A slow script would block the event loop, so the runner abandons it and restarts it on a worker thread
+ * (long-script.ts). The replies so far form a journal from which the worker replays the initial calls, so no command
+ * runs twice. Each call from the worker costs two thread handoffs, so a script that makes many calls may stay on the
+ * main thread longer.
  */
 import { type Args, type ReplyWriter, slabBytes } from '../../../resp/index.ts'
 import {
@@ -31,17 +32,20 @@ import { LongScript } from './long-script.ts'
 import { ScriptCalls } from './script-calls.ts'
 
 const MAIN_THREAD_US = 100_000
-/** Each call extends that time by about what it would cost in the thread on a busy machine. */
+/** Each call extends the main-thread allowance by roughly what it would cost from the worker on a busy machine. */
 const US_PER_CALL = 100
-/** Below the default `suspect-timeout`, `PRESENCE_MS` and the shortest `busy-timeout`: some peers may get no busy notices. */
+/**
+ * Must stay below the default `suspect-timeout`, `PRESENCE_MS` and the minimum `busy-timeout`, because some peers may
+ * not receive busy notices.
+ */
 const IN_MESH_US_MAX = 800_000
-/** Below the 5 s that the health checks in examples/deploy wait before they count towards a restart. */
+/** Must stay below the 5 s timeout of the health checks in examples/deploy, whose failures lead to a restart. */
 const ALONE_US_MAX = 3_000_000
-/** An overdue script gets this much more time, several times: a short script may only have waited for a processor. */
+/** An overdue script gets several grace periods of this length, since a short script may simply have been descheduled. */
 const GRACE_US = 2000
 const GRACES_MAX = 5
 const ROLLBACK_INTERVAL_US = 100_000
-/** A script with more replies moves at once: in the thread it needs no journal. */
+/** A script whose journal exceeds this size moves to the worker immediately, where it needs no journal. */
 const JOURNAL_BYTES_MAX = 32 * 2 ** 20
 const TOO_SLOW =
   "ERR Script killed: it ran longer than 'busy-reply-threshold' and could not be moved to a thread"
@@ -94,7 +98,7 @@ export class ScriptRunner implements ScriptHost {
     const slot =
       keyCount === 0 || router === null ? -1 : space.groups.slotOf(args.bytes, args.starts[3]!, args.ends[3]!)
     this.#calls.begin(session, script.flags | ((row.flags & READONLY) === 0 ? 0 : NO_WRITES), slot)
-    // The engine limits the reply itself, also after a write.
+    // The engine enforces the reply limit itself, even after a write.
     executor.replyLimit.isRunning = false
     const replyStart = reply.mark()
     const isErrorCounted = script.program.run(this, args, keyCount, reply)
@@ -143,7 +147,7 @@ export class ScriptRunner implements ScriptHost {
     else this.#deadlineUs = nowUs + ROLLBACK_INTERVAL_US
   }
 
-  /** Only a script in the thread lets the node reply -BUSY, or query the other owners for a rollback. */
+  /** The node can only reply -BUSY or query other owners for a rollback once the script has moved to the worker. */
   #mayStay(nowUs: number): boolean {
     const { router, scripting } = this.#node
     const { busyAfterMs, peers } = scripting
@@ -152,7 +156,7 @@ export class ScriptRunner implements ScriptHost {
     return nowUs - this.#startUs < limitUs && !peers?.rollback.hasTooManyEffects
   }
 
-  /** The main thread hears no reply of another owner. */
+  /** Uses local state only: replies from other owners cannot arrive while the script blocks the main thread. */
   #mayRollBack(nowUs: number): boolean {
     const rollback = this.#node.scripting.peers?.rollback
     if (rollback === undefined) return false

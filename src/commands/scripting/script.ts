@@ -1,4 +1,6 @@
-/** Script [Table]: SCRIPT and its sub-commands, which manage the script cache of all nodes and end a long script. */
+/**
+ * SCRIPT and its subcommands, which manage the mesh-wide script cache and kill long scripts.
+ */
 import type { Call } from '../call.ts'
 import { ALLOW_BUSY, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { writeHelp } from '../help-lines.ts'

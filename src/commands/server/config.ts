@@ -1,6 +1,5 @@
 /**
- * Config [Table]: CONFIG: reads, sets and rewrites directives, and resets statistics. src/config defines the
- * directives.
+ * CONFIG GET, SET, REWRITE and RESETSTAT. Directives are defined in src/config.
  */
 
 import { meshRowsOf } from '../../config/directives.ts'
@@ -24,7 +23,7 @@ const HELP: readonly string[] = [
   '    Rewrite the configuration file.',
 ]
 
-/** A directive that was asked for by its exact name is returned in the client's spelling. */
+/** A directive requested by its exact name is echoed in the client's letter case. */
 function get(call: Call): void {
   const { node, reply } = call
   const patterns = words(call)
@@ -86,7 +85,7 @@ function rewrite(call: Call): void {
   call.reply.ok()
 }
 
-/** With an ACL file, ACL SAVE writes the users. */
+/** Empty if `aclfile` is set, since ACL SAVE then persists the users. */
 function linesOfUsers({ node: { config, users } }: Call): string[] {
   if (config.text('aclfile') !== '') return []
   return userLines(users.toSave()).map((line) => line.split(' ').map(quoteWord).join(' '))

@@ -1,6 +1,6 @@
 /**
- * Debug gate [Rule]: whether a client may use commands for tests and tools. enable-debug-command allows nobody, clients
- * on this machine, or everybody. The refusal has the words of Redis.
+ * Enforces enable-debug-command, which allows debug commands for no clients, local clients or all clients. The error
+ * message matches Redis.
  */
 import type { Call } from '../call.ts'
 import { isLocalSession } from './local-session.ts'

@@ -1,6 +1,5 @@
 /**
- * Debug [Table]: DEBUG: commands for tests and tools, not for applications. Disabled unless enable-debug-command allows
- * it.
+ * DEBUG subcommands for tests and tools. Requires enable-debug-command.
  */
 
 import { createHash } from 'node:crypto'
@@ -71,7 +70,7 @@ const HELP: readonly string[] = [
 ]
 
 interface Part {
-  /** As in a command row: counts the arguments of the whole request; negative = at least. */
+  /** Argument count of the whole request, as in a command definition. Negative means a minimum. */
   readonly arity: number
   readonly serve: (call: Call) => void
 }
@@ -79,8 +78,8 @@ interface Part {
 const WORD = 0x100000000
 
 /**
- * DEBUG LOSE: removes a share of this node's keys as if the node had missed them. It leaves no tombstones and tells no other
- * owner, so that tests can watch the owners repair the difference.
+ * DEBUG LOSE: drops a percentage of this node's keys to simulate missed writes. It leaves no tombstones and notifies no
+ * other owner, so that tests can observe repair.
  */
 function lose({ args, node, reply, space }: Call): void {
   const percent = Number(args.text(2))
@@ -95,7 +94,7 @@ function lose({ args, node, reply, space }: Call): void {
   reply.integer(doomed.length)
 }
 
-/** For tests of the scrub and of its alerts. */
+/** Flips a bit in a local string value, to test the scrub and its alerts. */
 function corrupt(call: Call): void {
   const { entries } = call.space
   const ref = call.peek(2)
@@ -126,8 +125,8 @@ const REPLIES: ReadonlyMap<string, (reply: ReplyWriter) => void> = new Map([
 ])
 
 /**
- * DEBUG PROTOCOL: one reply of each protocol type, for the tests of client libraries. The values are those of Redis, so that such
- * tests pass against both servers.
+ * DEBUG PROTOCOL: returns a sample reply of the given type, for testing client libraries. The values match Redis, so
+ * such tests pass against both servers.
  */
 function debugProtocol(call: Call): void {
   const write = REPLIES.get(call.args.text(2).toLowerCase())
@@ -237,7 +236,7 @@ function mixList(digest: Buffer, space: Keyspace, ref: number): void {
   }
 }
 
-/** As in Redis, consumer groups do not count. */
+/** As in Redis, consumer groups are excluded. */
 function mixStream(digest: Buffer, space: Keyspace, ref: number): void {
   const { nodes } = streamOf(space, ref)
   const cursor = new StreamCursor()

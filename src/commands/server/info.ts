@@ -1,4 +1,6 @@
-/** Info [Table]: INFO: returns the requested sections as one text, each once, in the order of the table. */
+/**
+ * INFO: returns the requested sections, deduplicated and in a fixed order.
+ */
 
 import { REDIS_VERSION, VERSION } from '../../config/version.ts'
 import type { Scripting } from '../../session/scripting.ts'
@@ -86,10 +88,10 @@ function averageTimesToLive(space: Keyspace, nowMs: number, firstSlot: number): 
 }
 
 interface InfoSection {
-  /** The name a client asks for, in lower case. */
+  /** The lowercase section name used in requests. */
   readonly name: string
   readonly title: string
-  /** True if plain INFO shows the section. The others need their name or `all`. */
+  /** Whether INFO without arguments includes the section. Others must be requested by name or with `all`. */
   readonly isDefault: boolean
   readonly lines: (call: Call) => readonly string[]
 }
@@ -262,7 +264,7 @@ function keyFigures({ node, space }: Call): string[] {
     'slave_expires_tracked_keys:0',
     `active_defrag_hits:${moved}`,
     `active_defrag_misses:${stuck}`,
-    // One cell is one key, and defragmentation visits no key without moving it.
+    // Each cell holds one key, and defragmentation moves every key it visits.
     `active_defrag_key_hits:${moved}`,
     'active_defrag_key_misses:0',
     `total_active_defrag_time:${Math.floor((totalUs + defragmentation.currentUs) / 1000)}`,
@@ -292,7 +294,7 @@ function replyFigures({ node }: Call): string[] {
   ]
 }
 
-/** Every node is a master to its clients, which would refuse to write to a replica. */
+/** Every node reports itself as a master, because clients would refuse to write to a replica. */
 function replication({ node }: Call): string[] {
   return [
     'role:master',
@@ -364,9 +366,8 @@ function latencyStats(call: Call): string[] {
 const NOTHING: readonly string[] = []
 
 /**
- * The sections and fields of INFO, in the order and by the names of Redis 7.0, because dashboards read them. Every figure is
- * true. Features this node does not have (forks, Redis replicas) show the values that Redis shows when they are
- * unused.
+ * The INFO sections and fields, with the names and order of Redis 7.0 because dashboards depend on them. All values are
+ * real; unsupported features (forks, Redis replicas) report what Redis reports when they are unused.
  */
 const infoSections: readonly InfoSection[] = [
   { name: 'server', title: 'Server', isDefault: true, lines: server },

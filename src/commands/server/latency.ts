@@ -1,6 +1,5 @@
 /**
- * Latency [Table]: LATENCY: the events that made clients wait (session/latency-monitor), and the distribution of each
- * command's duration (session/statistics).
+ * LATENCY: reports latency spikes (session/latency-monitor) and per-command latency histograms (session/statistics).
  */
 
 import type { LatencyEvent, LatencyMonitor, LatencySample } from '../../session/latency-monitor.ts'
@@ -113,8 +112,8 @@ const FULL_MARK = '|'
 const LABEL_MARGIN_ROWS = 1
 
 /**
- * Draws the samples of an event as characters, with the age of each sample below, in the format of LATENCY GRAPH: four rows of
- * three steps each, one column per sample.
+ * Renders the ASCII chart for LATENCY GRAPH: one column per sample, four rows of three levels each, and each sample's
+ * age below.
  */
 export function latencyGraph(event: LatencyEvent, nowSeconds: number): string {
   const samples = event.samples()
@@ -172,7 +171,7 @@ const ADVICE: readonly (readonly [event: string, advice: string])[] = [
   ['expire-cycle', 'Many keys expire at the same time. Add random jitter to their TTLs.'],
 ]
 
-/** The text of LATENCY DOCTOR: the figures of each event, then advice for the events that occurred. */
+/** Builds the LATENCY DOCTOR report: statistics for each event, then advice for the events that occurred. */
 export function latencyReport(monitor: LatencyMonitor, nowSeconds: number): string {
   if (monitor.eventCount === 0) return monitor.thresholdMs === 0 ? OFF : QUIET
   const events = [...monitor.events()]

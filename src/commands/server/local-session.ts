@@ -1,4 +1,6 @@
-/** Local session [Rule]: whether a client runs on this machine. DEBUG and some settings may require it. */
+/**
+ * Detects loopback clients. DEBUG and some directives can be restricted to them.
+ */
 import { hostIn } from '../../session/announced-address.ts'
 import type { Session } from '../../session/session.ts'
 import { isLoopback } from '../../transport/own-addresses.ts'

@@ -1,6 +1,6 @@
 /**
- * Lolwut [Table]: LOLWUT: draws a mesh: nodes on a ring with links between some of them. VERSION n selects a drawing,
- * and two more numbers its width and height. Without VERSION every drawing is new.
+ * LOLWUT: draws a mesh as ASCII art, with nodes on a ring and links between some of them. VERSION n seeds the drawing,
+ * and two further numbers set its width and height. Without VERSION the seed is random.
  */
 import { REDIS_VERSION, VERSION } from '../../config/version.ts'
 import { NOT_AN_INTEGER } from '../arguments.ts'

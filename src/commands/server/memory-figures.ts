@@ -1,6 +1,6 @@
 /**
- * Memory figures [Rule]: the node's memory use, computed in one place for INFO, MEMORY STATS and MEMORY DOCTOR so that
- * they agree. `used` is compared with maxmemory: it counts the whole store and nothing else of the process.
+ * Computes memory usage in one place so that INFO, MEMORY STATS and MEMORY DOCTOR agree. `usedBytes` is the value
+ * compared with maxmemory; it covers the whole store and no other process memory.
  */
 import type { NodeState } from '../../session/node-state.ts'
 import { HEADER_BYTES } from '../../store/entry.ts'
@@ -9,7 +9,7 @@ import { type HeldMemory, heldMemory } from '../../store/memory/held-memory.ts'
 export interface MemoryFigures {
   readonly usedBytes: number
   readonly peakBytes: number
-  /** Index and entry headers: the cost of a key besides its own bytes and its value. */
+  /** Index and entry headers, excluding key and value bytes. */
   readonly overheadBytes: number
   readonly indexBytes: number
   readonly datasetBytes: number
@@ -18,7 +18,7 @@ export interface MemoryFigures {
   readonly held: HeldMemory
   /** Resident memory of the whole process. */
   readonly residentBytes: number
-  /** JavaScript objects, and external buffers of all kinds, with the arenas at the size they may grow to. */
+  /** V8 heap and external memory. External memory counts the arenas at their maximum size. */
   readonly heapUsedBytes: number
   readonly heapTotalBytes: number
   readonly externalBytes: number
@@ -57,7 +57,7 @@ export function ratio(a: number, b: number): number {
   return b === 0 ? 0 : a / b
 }
 
-/** A size for people in Redis' format, such as `895.16K`. */
+/** Formats a human-readable size as Redis does, e.g. `895.16K`. */
 export function humanBytes(bytes: number): string {
   const units = ['K', 'M', 'G', 'T', 'P']
   if (bytes < 1024) return `${bytes}B`

@@ -1,4 +1,6 @@
-/** Memory [Table]: MEMORY: the bytes a key takes, where the node's memory is used, and a check for problems. */
+/**
+ * MEMORY: per-key usage, a breakdown of the node's memory, and diagnostics.
+ */
 import { emptyLargePool } from '../../../resp/index.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import { DATABASE_COUNT, HEADER_BYTES } from '../../store/entry.ts'
@@ -10,7 +12,7 @@ import { writeHelp } from '../help-lines.ts'
 import { findUnnoticed } from '../keys/untouched-lookup.ts'
 import { type MemoryFigures, memoryFigures, ratio } from './memory-figures.ts'
 
-/** Below this size, memory ratios mean nothing. */
+/** Below this size, memory ratios are not meaningful. */
 const SMALL_BYTES = 5 * 1024 * 1024
 const PEAK_RATIO_MAX = 1.5
 const FRAGMENTATION_RATIO_MAX = 1.4
@@ -160,10 +162,13 @@ function allocatorStats(call: Call): void {
   call.reply.verbatim('txt', `${lines.join('\n')}\n`)
 }
 
-/** One function for all calls, so that a script that purges in a loop leaves only one request. */
+/** A shared callback, so that a script calling PURGE in a loop queues only one GC request. */
 function nobodyWaits(): void {}
 
-/** Releases idle store memory and large buffers now instead of after some seconds, and collects the garbage of the process. */
+/**
+ * Releases idle store memory and large buffers immediately rather than after a few seconds, and triggers garbage
+ * collection.
+ */
 function purge({ mayBlock, node, reply, session, space }: Call): void {
   // The first call finds idle segments, the second one releases them.
   for (let look = 0; look < 2; look++) dropIdleSegments(space)

@@ -1,6 +1,6 @@
 /**
- * Persistence [Table]: the commands about the disk, and the lines of INFO persistence. There is one kind of snapshot, so SAVE,
- * BGSAVE and BGREWRITEAOF all take that one, at the node of the client.
+ * Persistence commands and the INFO persistence section. There is only one kind of snapshot, so SAVE, BGSAVE and
+ * BGREWRITEAOF all trigger it on the node the client is connected to.
  */
 import type { NodeDisk } from '../../session/disk.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
@@ -26,7 +26,7 @@ function withDisk(serve: (call: Call, disk: NodeDisk) => void): (call: Call) => 
   return (call) => (call.node.disk === null ? call.reply.error(NO_DISK) : serve(call, call.node.disk))
 }
 
-/** Only this client waits. */
+/** Blocks only the calling client. */
 function save({ reply, session }: Call, disk: NodeDisk): void {
   if (!disk.save((isSaved) => place.fill(Buffer.from(isSaved ? '+OK\r\n' : NO_ROOM))))
     return reply.error(IS_SAVING)

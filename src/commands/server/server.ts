@@ -1,6 +1,6 @@
 /**
- * Server [Table]: the commands to monitor, configure and stop a node. The larger ones have their own files; this file
- * has the small ones.
+ * Server administration commands. Implements TIME, ROLE, WAIT and MODULE, and aggregates the larger commands from their
+ * own files.
  */
 
 import { NOT_AN_INTEGER } from '../arguments.ts'
@@ -36,7 +36,10 @@ function role(call: Call): void {
   reply.array(0)
 }
 
-/** In a transaction it cannot wait, as in Redis. Without a mesh no replica can ever come. */
+/**
+ * As in Redis, WAIT does not block inside a transaction. A standalone node returns 0 immediately, since it can have no
+ * replicas.
+ */
 function wait(call: Call): void {
   const { node, reply, session } = call
   const [wanted, timeoutMs] = [call.integer(1), call.integer(2)]

@@ -1,6 +1,6 @@
 /**
- * Shutdown [Table]: SHUTDOWN: the node replies to the requests in flight and exits. A disk has all writes anyway, so SAVE,
- * NOSAVE, NOW and FORCE all do the same. A shutdown that has begun cannot be aborted.
+ * SHUTDOWN: finishes in-flight requests and exits. With persistence on, all writes are already logged, so SAVE, NOSAVE,
+ * NOW and FORCE make no difference. A shutdown in progress cannot be aborted.
  */
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'

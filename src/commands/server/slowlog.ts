@@ -1,4 +1,6 @@
-/** Slowlog [Table]: SLOWLOG: the latest slow requests of all nodes. session/slow-log decides which requests are logged. */
+/**
+ * SLOWLOG: reports recent slow requests from all nodes. session/slow-log decides which requests are logged.
+ */
 import { ReplyWriter, replyEnd, SlabPool } from '../../../resp/index.ts'
 import type { SlowLogEntry } from '../../session/slow-log.ts'
 import type { Call } from '../call.ts'
@@ -37,13 +39,13 @@ function get(call: Call): void {
   writeEntries(entries, isAtAllNodes(call), reply)
   if (!call.mayBlock) return
   const mergedMax = Math.min(countMax, node.config.number('slowlog-max-len'))
-  // Each coordinator has named its clients before this reply, so the entries of this node are written again.
+  // Re-serialize the local entries: by now, coordinators have supplied the client names for forwarded requests.
   runAtOtherNodes(call, start, ([, ...others], merged) =>
     writeLatest([slowLogReply(entries), ...others], mergedMax, merged),
   )
 }
 
-/** What one node adds to the reply of the mesh. It is the same in RESP2 and RESP3. */
+/** Serializes one node's part of the mesh-wide reply. The encoding is the same in RESP2 and RESP3. */
 export function slowLogReply(entries: readonly SlowLogEntry[]): Buffer {
   const reply = new ReplyWriter(new SlabPool(0, 256))
   writeEntries(entries, true, reply)

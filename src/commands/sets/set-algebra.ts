@@ -1,6 +1,6 @@
 /**
- * Set algebra [Table]: intersections, unions and differences, replied or stored. A result to store, or to free of
- * duplicates, is collected in a separate table before anything is changed: the target may also be a source.
+ * Set intersection, union and difference, with their STORE variants. A result that must be stored or deduplicated is
+ * built in a temporary table first, because the destination may also be a source.
  */
 
 import { countElements, eachElement } from '../../store/collections/elements.ts'
@@ -38,7 +38,7 @@ function subtract(call: Call, refs: number[], visit: MemberVisitor): void {
   const first = refs[0]!
   const others = refs.slice(1).filter((ref) => ref !== 0)
   if (first === 0 || others.includes(first)) return
-  // Look into the largest set first: it most probably holds the member, which ends the search.
+  // Check the largest set first, since it is the most likely to contain the member and end the search.
   others.sort((a, b) => countElements(space, b) - countElements(space, a))
   eachElement(space, first, (bytes, start, end) => {
     for (const other of others) if (setHas(space, other, bytes, start, end)) return
@@ -51,7 +51,7 @@ function unite(call: Call, refs: number[], visit: MemberVisitor): void {
   for (const ref of refs) if (ref !== 0) eachElement(call.space, ref, visit)
 }
 
-/** The refs of the sets at arguments first..last, or null if an error was replied. */
+/** Returns the refs of the sets at arguments first..last, or null after writing an error reply. */
 function findSets(call: Call, first: number, last: number): number[] | null {
   const refs: number[] = []
   for (let i = first; i <= last; i++) {

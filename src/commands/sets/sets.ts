@@ -1,6 +1,5 @@
 /**
- * Sets [Table]: the S commands over one set, and SMOVE. Set algebra has its own file and joins the table here. store/sets/
- * defines how members are stored in memory.
+ * Single-set commands and SMOVE. Set algebra is in set-algebra.ts; the storage format is in store/sets/.
  */
 
 import {
@@ -45,7 +44,7 @@ function sadd(call: Call): void {
   reply.integer(added)
 }
 
-/** Creates an empty set whose cell has room for the first member (or integer), so that the entry need not move at once. */
+/** Creates an empty set with capacity for its first member, to avoid an immediate reallocation. */
 function createSet(call: Call, i: number, memberLength: number): number {
   const room = Math.min(Math.max(memberLength + 1, 9), 32 + call.args.length(i))
   return call.space.resizeValue(call.create(i, TYPE_SET, room), 0, 0)
@@ -136,7 +135,10 @@ function sscan(call: Call): void {
 
 // SPOP removes random members, SRANDMEMBER only returns them. SPOP is replicated as SREM.
 
-/** The members of an effect are passed on the stack. If SPOP takes more than this, it replicates the remaining set. */
+/**
+ * An effect's members are passed as call arguments, so the stack limits their number. Above this, SPOP replicates the
+ * remaining set instead.
+ */
 const EFFECT_MEMBERS_MAX = 60_000
 
 const member = reusable(new Span())

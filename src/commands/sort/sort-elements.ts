@@ -1,9 +1,9 @@
 /**
- * Sort elements [Machine]: the elements that SORT orders, copied into one buffer, with their weights and the resulting
- * order. An element is identified by its number in loading order, a place by its rank in the result.
+ * Working storage for SORT: the elements copied into one buffer, their weights, and the resulting order. Elements are
+ * indexed in load order; a rank is a position in the sorted result.
  *
- * The order is that of Redis: equal numbers are ordered by the elements' bytes. A missing weight counts as 0 (numbers)
- * or comes first (texts). Texts end at a zero byte unless the result is stored.
+ * Ordering matches Redis. Numeric ties are broken by the elements' bytes. A missing weight is 0 in a numeric sort and
+ * sorts first in an alphabetic one. Strings compare only up to the first NUL byte unless the result is stored.
  */
 import { eachElement } from '../../store/collections/elements.ts'
 import { TYPE_LIST, TYPE_SET } from '../../store/entry.ts'
@@ -31,7 +31,7 @@ export class SortElements {
   #order = new Uint32Array(0)
   #hasWeights = false
 
-  /** Copies the elements of a list, set or sorted set (ref 0: no elements), last one first if `isReverse`. */
+  /** Copies the elements of a list, set or sorted set, in reverse if `isReverse`. A `ref` of 0 loads nothing. */
   load(space: Keyspace, ref: number, isReverse: boolean): void {
     this.count = 0
     this.#used = 0
@@ -52,12 +52,12 @@ export class SortElements {
   endOf(i: number): number {
     return this.#bounds[i * 4 + 1]!
   }
-  /** The element at a place of the result. */
+  /** Returns the index of the element at `rank`. */
   at(place: number): number {
     return this.#order[place]!
   }
 
-  /** From now on the order uses the weights of `setWeight`. Until then an element's weight is missing. */
+  /** Switches to external weights. Each element's weight is missing until `setWeight` is called for it. */
   expectWeights(): void {
     this.#hasWeights = true
     for (let i = 0; i < this.count; i++) this.#bounds[i * 4 + 2] = MISSING
@@ -86,7 +86,7 @@ export class SortElements {
     this.#order.sort(order)
   }
 
-  /** False if a weight is no number; the elements stay unsorted then. */
+  /** Returns false, leaving the elements unsorted, if a weight is not a number. */
   orderByNumber(isDescending: boolean): boolean {
     const bounds = this.#bounds
     const column = this.#hasWeights ? 2 : 0
@@ -182,8 +182,8 @@ const CARRIAGE_RETURN = 13
 const NORMAL_MIN = 2 ** -1022
 
 /**
- * Reads numbers as SORT does, by C's strtod: leading white space is allowed, an empty text is 0, the text ends at a zero byte,
- * and a number that does not fit a double is refused. NaN if the text is no number.
+ * Parses a weight as SORT does with strtod: leading whitespace is allowed, an empty string is 0, and parsing stops at a
+ * NUL byte. Returns NaN if the text is not a number or is out of range for a double.
  */
 function readWeight(bytes: Buffer, start: number, end: number): number {
   const plain = readInteger(bytes, start, end)

@@ -1,6 +1,6 @@
 /**
- * Sort [Table]: SORT and SORT_RO: copies the elements out of the store (sort-elements.ts), looks up weights, sorts an array of
- * indexes, and replies the requested range or stores it as a list.
+ * SORT and SORT_RO. Copies the elements out of the store (sort-elements.ts), looks up weights, sorts an index array,
+ * and returns the requested range or stores it as a list.
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -30,10 +30,10 @@ import { CommandStopped } from '../request-budget.ts'
 import { SortElements } from './sort-elements.ts'
 
 const NOT_A_WEIGHT = "ERR One or more scores can't be converted into double"
-/** What sort-elements.ts keeps for each element besides its bytes: bounds, weight and place. */
+/** Per-element overhead in sort-elements.ts: bounds, weight and rank. */
 const SORTED_ELEMENT_BYTES = 48
 
-/** The parsed options. Arguments are given by number, 0 = not given. */
+/** Parsed options. The `*Argument` fields are argument indices, or 0 if absent. */
 class SortOptions {
   isDescending = false
   isAlphabetic = false
@@ -68,7 +68,8 @@ function sort(call: Call, mayStore: boolean): void {
   }
   let isUnsorted = options.byArgument !== 0 && isConstantPattern(call, options.byArgument)
   if (isUnsorted && type === TYPE_SET && (options.storeArgument !== 0 || call.session.caller !== null)) {
-    // A set has no order. Sort it, so that a stored list, or what a script does, does not depend on the set's hash table.
+    // Sets are unordered. Sort anyway, so that a stored list or a script's behavior does not depend on the hash table
+    // layout.
     isUnsorted = false
     options.isAlphabetic = true
     options.byArgument = 0
@@ -90,7 +91,7 @@ function reserveElements({ budget, space }: Call, ref: number): void {
   budget.reserve(space.entries.bytesOf(ref) + count * SORTED_ELEMENT_BYTES)
 }
 
-/** False: invalid, and the error is replied. */
+/** Writes an error reply and returns false if the options are invalid. */
 function readOptions(call: Call, mayStore: boolean): boolean {
   const args = call.args
   options.clear()
@@ -118,7 +119,7 @@ function readOptions(call: Call, mayStore: boolean): boolean {
   return true
 }
 
-/** Looks up the weights and sorts. False if a weight is no number. */
+/** Looks up the weights and sorts. Returns false if a weight is not a number. */
 function putInOrder(call: Call): boolean {
   const by = options.byArgument
   if (by !== 0) {
@@ -135,7 +136,7 @@ function putInOrder(call: Call): boolean {
   return true
 }
 
-/** The first place in the range of LIMIT. */
+/** The first rank selected by LIMIT. */
 function firstPlace(): number {
   return Math.min(Math.max(options.offset, 0), elements.count)
 }
@@ -145,7 +146,7 @@ function endPlace(): number {
   return Math.min(firstPlace() + options.count, elements.count)
 }
 
-/** Calls `visit` with each value of the reply: the elements, or the values GET found (null: none). */
+/** Calls `visit` with each result: the elements themselves, or the values found by GET (null if missing). */
 function eachResult(call: Call, visit: (bytes: Buffer | null, start: number, end: number) => void): void {
   const end = endPlace()
   const gets = options.getArguments
@@ -179,7 +180,7 @@ function store(call: Call): void {
   const { args, space, database } = call
   const to = options.storeArgument
   const count = resultCount()
-  // GET returns values inside the store, possibly of the key that is replaced: copy all before the change.
+  // GET results point into the store, possibly into the destination key, so copy them all before changing it.
   const results = new ByteWriter()
   let resultBytes = 0
   eachResult(call, (bytes, start, end) => {
@@ -253,7 +254,7 @@ function isElementPattern(call: Call, i: number): boolean {
   return call.args.length(i) === 1 && call.args.bytes[call.args.starts[i]!] === HASH_SIGN
 }
 
-/** Points `into` at the value that the pattern at argument i names for this element. False if there is none. */
+/** Resolves the pattern at argument i for this element and points `into` at the value. Returns false if there is none. */
 function lookUpByPattern(
   call: Call,
   i: number,
@@ -283,7 +284,7 @@ function lookUpByPattern(
   return true
 }
 
-/** The key that the pattern at argument i names for this element; undefined if the pattern has no `*`. */
+/** Expands the pattern at argument i into a key for this element. Returns undefined if the pattern has no `*`. */
 function keyByPattern(
   call: Call,
   i: number,
@@ -319,7 +320,7 @@ function starOf(call: Call, i: number): number {
   return -1
 }
 
-/** The position of a `->` that a field name follows, or -1. A `->` at the end is part of the key. */
+/** Returns the position of a `->` followed by a field name, or -1. A trailing `->` is part of the key. */
 function arrowAfter(bytes: Buffer, from: number, end: number): number {
   for (let at = from; at + 1 < end && bytes[at] !== 0; at++) {
     if (bytes[at] !== MINUS || bytes[at + 1] !== GREATER) continue
@@ -335,7 +336,7 @@ const findSortKeys: KeyFinder = (call, into) => {
   if (storeArgument !== 0) into.push(storeArgument)
 }
 
-/** BY and GET name one key per element. Errors in the request are reported when SORT runs. */
+/** Each BY or GET pattern references one key per element. Syntax errors are reported later, when SORT runs. */
 const namedByElements: NamedByValues = {
   patterns: (call, into) => {
     const { args } = call

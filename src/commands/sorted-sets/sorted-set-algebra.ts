@@ -1,6 +1,6 @@
 /**
- * Sorted set algebra [Table]: unions, intersections and differences of sorted sets and sets, replied, counted or
- * stored. The result is built as a large sorted set, which becomes the stored value, or is replied and released.
+ * ZUNION, ZINTER and ZDIFF, their STORE variants, and ZINTERCARD. The result is built as a large sorted set, which is
+ * either stored or written to the reply and released.
  */
 import { LargeSortedSet } from '../../store/sorted-sets/large-sorted-set.ts'
 import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
@@ -106,7 +106,10 @@ function bySize(sources: readonly Source[]): Source[] {
   return [...sources].sort((a, b) => a.length - b.length)
 }
 
-/** Reads `numkeys key [key ...]` from argument i on and the options after it. Undefined if an error was replied. */
+/**
+ * Parses `numkeys key [key ...]` and the options, starting at argument i. Returns undefined after writing an error
+ * reply.
+ */
 function readQuery(call: Call, i: number, options: Options): Query | undefined {
   const { args, reply, space } = call
   const keyCount = call.integer(i)
@@ -139,7 +142,7 @@ function readQuery(call: Call, i: number, options: Options): Query | undefined {
   return query
 }
 
-/** Reads the option at argument `at`. Returns its number of arguments, or 0 if an error was replied. */
+/** Parses the option at argument `at`. Returns the number of arguments consumed, or 0 after writing an error reply. */
 function readOption(call: Call, at: number, options: Options, query: Query): number {
   const { args, reply } = call
   const left = args.count - at

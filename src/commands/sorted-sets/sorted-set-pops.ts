@@ -1,6 +1,5 @@
 /**
- * Sorted set pops [Table]: pops the members with the lowest or highest scores, from one sorted set or from the first
- * non-empty of several. The blocking variants wait until one of the keys has members.
+ * ZPOPMIN, ZPOPMAX, ZMPOP and their blocking variants.
  */
 import { TYPE_SORTED_SET } from '../../store/entry.ts'
 import { reusable } from '../../store/reusable.ts'
@@ -91,7 +90,7 @@ function popFromSeveral(call: Call, at: number): void {
   if (i !== 0) popFound(call, found.ref, i, !pop.isAtFirstEnd, pop.count, true)
 }
 
-/** Pops from the key at argument i. The effect names this key only, as the request may name several. */
+/** Pops from the key at argument i. Records an effect for that key alone, since the request may list several. */
 function popFound(
   call: Call,
   ref: number,
@@ -118,7 +117,7 @@ function popFound(
   }
 }
 
-/** Replies the `count` members at one end, outermost first. */
+/** Writes the `count` members at one end, outermost first. */
 function replyEnd(
   call: Call,
   ref: number,

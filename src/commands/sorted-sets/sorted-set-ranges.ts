@@ -1,6 +1,6 @@
 /**
- * Sorted set ranges [Table]: the commands that return, count, store or remove a range by rank, score or member. Every form of
- * range is converted into a first rank and a number of elements.
+ * Sorted-set commands that return, count, store or remove a range by rank, score or lexicographic order. Every range is
+ * resolved to a first rank and an element count.
  */
 import { TYPE_SORTED_SET } from '../../store/entry.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
@@ -14,7 +14,7 @@ import { type Call, NOTIFY_GENERIC, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '..
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, TWO_KEYS, WRITE } from '../command.ts'
 import { storeSortedSet } from './sorted-set-store.ts'
 
-/** The options of the request decide. */
+/** The range kind or direction is determined by the request's options. */
 const ANY = -1
 const BY_RANK = 0
 const BY_SCORE = 1
@@ -31,7 +31,7 @@ const REVERSE = 1
 class SortedSetRange {
   isReverse = false
   withScores = false
-  /** The range in the set of the last `resolve`: the first rank, and the number of elements from there. */
+  /** Result of the last `resolve`: the first rank and the element count. */
   firstRank = 0
   takenCount = 0
   kind = BY_RANK
@@ -42,7 +42,7 @@ class SortedSetRange {
   readonly #low = reusable(new Cut())
   readonly #high = reusable(new Cut())
 
-  /** Reads the bounds from argument i on and the options after them. False: invalid, and the error is replied. */
+  /** Parses the bounds at argument i and the options after them. Writes an error reply and returns false if invalid. */
   read(call: Call, i: number, givenKind: number, direction: number, takesScores: boolean): boolean {
     const { args, reply } = call
     this.#begin(givenKind, direction)
@@ -70,13 +70,13 @@ class SortedSetRange {
     return false
   }
 
-  /** Reads the bounds of a command without options, `key low high`. False: invalid, and the error is replied. */
+  /** Parses `key low high` for commands without options. Writes an error reply and returns false if invalid. */
   readBounds(call: Call, givenKind: number): boolean {
     this.#begin(givenKind, FORWARD)
     return this.#readBoth(call, 2, 3)
   }
 
-  /** Sets `firstRank` and `takenCount` for this set. */
+  /** Sets `firstRank` and `elementCount` for this set. */
   resolve(space: Keyspace, ref: number): void {
     if (this.kind === BY_RANK) {
       const count = countMembers(space, ref)
@@ -125,9 +125,8 @@ class SortedSetRange {
   }
 }
 
-// Reads the range bounds of sorted set commands as cuts: `1.5 (1.5 -inf` for scores, `[a (a - +` for members. Redis reads these
-// scores by plain strtod, which accepts more than ZADD does: leading spaces, an empty text (0), and numbers too large for a
-// double (infinite).
+// Parsers for range bounds: `1.5 (1.5 -inf` for scores, `[a (a - +` for members. Redis parses score bounds with plain
+// strtod, which is more lenient than ZADD: it accepts leading spaces, an empty string (0), and overflow (infinity).
 
 const NOT_A_SCORE_BOUND = 'ERR min or max is not a float'
 const NOT_A_LEX_BOUND = 'ERR min or max not valid string range item'
@@ -137,8 +136,8 @@ const CLOSED = 91
 const PLUS = 43
 const MINUS = 45
 /**
- * The numbers strtod accepts: spaces, a sign, and a decimal, hexadecimal or infinite number. The text may have any length, so each
- * digit must match in one way only.
+ * What strtod accepts: whitespace, a sign, and a decimal, hexadecimal or infinite number. The input is unbounded, so
+ * the regex must be unambiguous to avoid catastrophic backtracking.
  */
 const SCORE_TEXT =
   /^[\t-\r ]*([+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?|inf(?:inity)?|0x[\da-f.]+(?:p[+-]?\d+)?))$/i
@@ -236,8 +235,8 @@ function replyRange(call: Call, givenKind: number, direction: number): void {
 }
 
 /**
- * Copies the walked elements into `content`. Redis starts with a listpack, unless it knows of too many elements for
- * one. A listpack has no negative zero: elements added before the set outgrows the listpack lose that sign.
+ * Copies the iterated elements into `content`. Redis starts with a listpack unless it knows the result is too large for
+ * one. A listpack cannot represent negative zero, so scores added before the set outgrows it lose that sign.
  */
 function gather(space: Keyspace, content: LargeSortedSet): void {
   const { sortedSetListpackEntries, sortedSetListpackValueBytes } = space.limits
@@ -306,8 +305,8 @@ function removeByRange(call: Call, givenKind: number, event: string): void {
 }
 
 /**
- * If scores differ, the elements in a range of bytes depend on how this node stores the set. Ranks do not, so the
- * effect is replicated by ranks.
+ * Replicated as ZREMRANGEBYRANK: when scores differ, the members in a lexicographic range depend on the local encoding,
+ * whereas ranks do not.
  */
 function zremrangebylex(call: Call): void {
   const { space, reply, effects } = call

@@ -1,6 +1,6 @@
 /**
- * Sorted set sources [Rule]: the inputs of sorted set algebra: sorted sets, plain sets (every member has score 1) and
- * missing keys (empty). A source is valid only while its command runs.
+ * Uniform access to the inputs of sorted-set algebra: sorted sets, plain sets (every member has score 1) and missing
+ * keys (empty). A source is valid only while its command runs.
  */
 import { countElements, eachElement } from '../../store/collections/elements.ts'
 import { TYPE_SET, TYPE_SORTED_SET } from '../../store/entry.ts'
@@ -20,7 +20,7 @@ export interface Source {
 
 export type ScoredVisitor = (score: number, bytes: Buffer, start: number, end: number) => void
 
-/** The source for an entry (or 0: missing key). Undefined if the entry is neither a set nor a sorted set. */
+/** Wraps an entry (0 for a missing key) as a source. Returns undefined if it is neither a set nor a sorted set. */
 export function sourceOf(space: Keyspace, ref: number): Source | undefined {
   if (ref === 0) return { ref, length: 0, weight: 1 }
   const type = space.entries.typeOf(ref)

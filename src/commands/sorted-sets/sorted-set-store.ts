@@ -1,4 +1,6 @@
-/** Sorted set store [Machine]: stores the result of ZRANGESTORE, ZUNIONSTORE and the like under the destination key. */
+/**
+ * Stores the result of ZRANGESTORE, ZUNIONSTORE and similar commands under the destination key.
+ */
 
 import { TYPE_SORTED_SET } from '../../store/entry.ts'
 import type { LargeSortedSet } from '../../store/sorted-sets/large-sorted-set.ts'
@@ -7,8 +9,8 @@ import { type Call, NOTIFY_SORTED_SET } from '../call.ts'
 import { refusesResult } from '../collection-limit.ts'
 
 /**
- * Replaces the value of the key at argument i by `content` and replies the number of elements. An empty result removes
- * the key. `content` belongs to the key afterwards, or is released.
+ * Replaces the key at argument i with `content` and replies with the element count. An empty result deletes the key.
+ * Takes ownership of `content`.
  */
 export function storeSortedSet(call: Call, i: number, content: LargeSortedSet, event: string): void {
   const { space, reply } = call

@@ -1,6 +1,6 @@
 /**
- * Sorted sets [Table]: adds, removes, reads, draws and scans single members. Ranges, pops and set algebra have their own files
- * and join the table here.
+ * Sorted-set commands that add, remove, read, sample and scan members. Also aggregates the range, pop and algebra
+ * commands from their own files.
  */
 
 import { formatDouble } from '../../../resp/index.ts'
@@ -60,7 +60,10 @@ function addScores(call: Call, given: number): void {
   if (first !== 0 && readScores(call, first)) addMembers(call, options, first + 1, 2)
 }
 
-/** Adds every `step`-th argument from `first` on, with the scores in `roomForScores`, and replies. */
+/**
+ * Adds every `step`-th argument starting at `first`, using the scores in the `reserveScores` buffer, and writes the
+ * reply.
+ */
 export function addMembers(call: Call, given: number, first: number, step: number): void {
   const { args, space, reply } = call
   options = given
@@ -90,7 +93,7 @@ export function addMembers(call: Call, given: number, first: number, step: numbe
   else reply.double(result)
 }
 
-/** Reads the options. Returns the argument number of the first score, or 0 if an error was replied. */
+/** Parses the options. Returns the index of the first score, or 0 after writing an error reply. */
 function readOptions(call: Call, given: number): number {
   const { args, reply } = call
   let i = 2
@@ -135,7 +138,7 @@ export function roomForScores(count: number): Float64Array {
   return scores
 }
 
-/** Reads all scores before anything is changed. False: invalid, and the error is replied. */
+/** Parses all scores before anything is changed. Writes an error reply and returns false if one is invalid. */
 function readScores(call: Call, first: number): boolean {
   const count = (call.args.count - first) / 2
   roomForScores(count)
@@ -150,7 +153,7 @@ function readScores(call: Call, first: number): boolean {
   return true
 }
 
-/** Applies one pair. Sets `result` to the member's score, or to NaN if the sum is no number. */
+/** Applies one score-member pair. Sets `result` to the score, which an increment can turn into NaN. */
 function applyScore(call: Call, ref: number, i: number, score: number): number {
   const { space, args } = call
   const bytes = args.bytes
@@ -251,7 +254,7 @@ function replyRank(call: Call, isReverse: boolean): void {
   if (withScore) reply.double(scoreOf(space, ref, element))
 }
 
-// ZRANDMEMBER: one random member, several different ones, or several draws with repeats.
+// ZRANDMEMBER: one random member, or a sample with or without replacement.
 
 const walk = reusable(new SortedSetWalk())
 
@@ -318,8 +321,8 @@ const sortedSetRandomCommands: readonly Command[] = [
   },
 ]
 
-// ZSCAN. A small set is returned complete; a large one is scanned by ascending hash of its members, an order that no change
-// disturbs. element-scan.ts has the common part of all such scans.
+// ZSCAN. A small set is returned in full. A large one is scanned in member-hash order, which is stable under
+// modification. The shared scan logic is in element-scan.ts.
 
 const PACKED_INTEGER_MAX = 2 ** 62
 
@@ -347,7 +350,7 @@ function zscan(call: Call): void {
   scan.end(call)
 }
 
-/** ZSCAN replies scores as bulk strings in both protocols. */
+/** ZSCAN returns scores as bulk strings in both protocols. */
 function replyScanned(call: Call, bytes: Buffer, start: number, end: number, score: string): void {
   if (!scan.admits(call, bytes, start, end)) return
   call.reply.bulk(bytes, start, end)
@@ -355,7 +358,7 @@ function replyScanned(call: Call, bytes: Buffer, start: number, end: number, sco
   scan.took(2)
 }
 
-/** For small sets ZSCAN replies integer scores with all digits, because Redis stores them as integers there. */
+/** For small sets, ZSCAN prints integer scores with all digits, because Redis stores them as integers in that encoding. */
 function packedScoreText(score: number): string {
   const isWhole = Number.isInteger(score) && Math.abs(score) <= PACKED_INTEGER_MAX
   return isWhole && !Number.isSafeInteger(score) ? BigInt(score).toString() : formatDouble(score)

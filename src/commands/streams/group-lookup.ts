@@ -1,4 +1,6 @@
-/** Group lookup [Rule]: finds the consumer group that a request names, with the two errors of Redis for a missing one. */
+/**
+ * Looks up a request's consumer group and produces the two NOGROUP errors of Redis.
+ */
 import type { Args } from '../../../resp/index.ts'
 import type { ConsumerGroup } from '../../store/streams/consumer-group.ts'
 import { streamOf } from '../../store/streams/stream.ts'
@@ -14,7 +16,10 @@ export function noKeyOrGroup(args: Args, keyAt: number, nameIndex: number): stri
   return `NOGROUP No such key ${quoted(args, keyAt)} or consumer group ${quoted(args, nameIndex)}`
 }
 
-/** For `COMMAND key group`; `ref` is the result of `findTyped`. Undefined: the error is replied. */
+/**
+ * Looks up the group in `COMMAND key group`. `ref` is the result of `findTyped`. Returns undefined if an error reply
+ * was written.
+ */
 export function groupOfCommand(call: Call, ref: number): ConsumerGroup | undefined {
   if (ref === WRONG_TYPE_REF) return undefined
   const group = groupAt(call, ref, 2)
@@ -22,7 +27,10 @@ export function groupOfCommand(call: Call, ref: number): ConsumerGroup | undefin
   return group
 }
 
-/** For `COMMAND SUBCOMMAND key group`; `ref` is 0 if the key was refused. Undefined: the error is replied. */
+/**
+ * Looks up the group in `COMMAND SUBCOMMAND key group`. `ref` is 0 if the key lookup already failed. Returns undefined
+ * if an error reply was written.
+ */
 export function groupOfSubcommand(call: Call, ref: number): ConsumerGroup | undefined {
   const { args, reply } = call
   const group = groupAt(call, ref, 3)

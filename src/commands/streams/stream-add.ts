@@ -1,4 +1,6 @@
-/** Stream add [Table]: XADD and XTRIM, which share the options that say how a stream is trimmed. */
+/**
+ * XADD and XTRIM, which share their trimming options.
+ */
 import { TYPE_STREAM } from '../../store/entry.ts'
 import { type Stream, streamOf } from '../../store/streams/stream.ts'
 import { LOWEST_ID, StreamId } from '../../store/streams/stream-id.ts'
@@ -11,7 +13,7 @@ import { commit, commitQuietly, createStream, editsOf, wholeMs } from './stream-
 import { writeId } from './stream-replies.ts'
 
 const ID_TOO_LOW = 'ERR The ID specified in XADD is equal or smaller than the target stream top item'
-/** Without LIMIT, approximate trimming removes at most the entries of so many nodes. */
+/** Without LIMIT, approximate trimming removes at most this many stream nodes' worth of entries. */
 const LIMIT_NODES = 100
 const LIMIT_OF_UNBOUNDED_NODES = 10_000
 const LIMIT_MAX = 1_000_000
@@ -19,7 +21,7 @@ const LIMIT_MAX = 1_000_000
 // The arguments of the running command.
 const trimming = new Trimming()
 const id = new StreamId()
-/** `at`: the argument that is being read, and in the end the first one that is no option. */
+/** `at` is the parse position. After parsing, it is the index of the first non-option argument. */
 const options = { at: 0, hasLimit: false, createsStream: true }
 
 function xadd(call: Call): void {
@@ -53,7 +55,7 @@ function xadd(call: Call): void {
   if (removed > 0) call.notify(NOTIFY_STREAM, 'xtrim', 1)
 }
 
-/** Completes the id of the new entry. Ids ascend even if the clock of a new primary is behind. */
+/** Generates or validates the new entry's id. Ids keep increasing even if a new primary's clock is behind. */
 function settleId(call: Call, form: IdForm | 'clock', last: StreamId): boolean {
   if (last.isHighest)
     return refuse(call, 'ERR The stream has exhausted the last possible ID, unable to add more items')
@@ -81,7 +83,7 @@ function xtrim(call: Call): void {
   call.reply.integer(removed)
 }
 
-/** Carries out the plan; returns the number of entries removed. */
+/** Executes the trimming plan and returns the number of entries removed. */
 function trim(call: Call, stream: Stream): number {
   const { length } = stream
   stream.trim(trimming.nodeCount, trimming.entryCount)
@@ -131,7 +133,7 @@ function checkCount(call: Call, count: number, option: string): boolean {
   return count >= 0 || refuse(call, count < 0 ? `ERR The ${option} argument must be >= 0.` : NOT_AN_INTEGER)
 }
 
-/** Checks that the options fit together, and sets the default of LIMIT. */
+/** Validates the option combination and applies the default LIMIT. */
 function settleLimit(call: Call, isAdd: boolean): boolean {
   if (trimming.strategy === 'none') {
     if (trimming.limit !== 0)

@@ -1,6 +1,6 @@
 /**
- * Stream arguments [Rule]: reads ids, ranges of ids, counters and names as Redis does. Functions that take the call reply
- * with the error themselves, and then return false.
+ * Parses stream ids, id ranges, counters and names as Redis does. Validators that take a `Call` write the error reply
+ * themselves and return false.
  */
 import type { Args } from '../../../resp/index.ts'
 import { NAME_BYTES_MAX } from '../../store/streams/consumer-group.ts'
@@ -22,13 +22,13 @@ const DASH = 45
 const STAR = 42
 const PARENTHESIS = 40
 
-/** What an id says about its sequence: `5-1`, `5` or `5-*`. In the last two forms the sequence is read as 0. */
+/** The syntax of an id: `5-1` (whole), `5` (ms) or `5-*` (star). In the last two, the sequence is parsed as 0. */
 export type IdForm = 'whole' | 'ms' | 'star' | 'invalid'
 
-/** The number that `parseNumber` read last. */
+/** Out parameter of `parseNumber`. */
 const parsed = { high: 0, low: 0 }
 
-/** Reads argument i without its first `skipped` bytes. */
+/** Parses argument i as an id, ignoring its first `skipped` bytes. */
 export function parseId(args: Args, i: number, into: StreamId, skipped = 0): IdForm {
   const { bytes } = args
   const start = args.starts[i]! + skipped
@@ -83,13 +83,13 @@ export function readId(call: Call, i: number, into: StreamId): boolean {
   return isId(call.args, i, into) || refuse(call, INVALID_ID)
 }
 
-/** Checks that all arguments from `from` on are ids, before the first of them changes anything. */
+/** Validates all arguments starting at `from` as ids, so that a command can fail before changing anything. */
 export function checkIds(call: Call, from: number, scratch: StreamId): boolean {
   for (let i = from; i < call.args.count; i++) if (!readId(call, i, scratch)) return false
   return true
 }
 
-/** Is argument i `-` or `+`, the lowest or the highest id? */
+/** If argument i is `-` or `+`, stores the lowest or highest id in `into` and returns true. */
 export function isExtreme(args: Args, i: number, into: StreamId): boolean {
   if (args.is(i, '-')) into.copy(LOWEST_ID)
   else if (args.is(i, '+')) into.copy(HIGHEST_ID)
@@ -97,7 +97,7 @@ export function isExtreme(args: Args, i: number, into: StreamId): boolean {
   return true
 }
 
-/** Reads one side of a range as the outermost id that belongs to the range. `(` before an id excludes it. */
+/** Parses a range bound into an inclusive id. A `(` prefix makes the given id exclusive. */
 export function readBound(call: Call, i: number, side: 'start' | 'end', into: StreamId): boolean {
   const { args } = call
   if (isExtreme(args, i, into)) return true
@@ -109,23 +109,23 @@ export function readBound(call: Call, i: number, side: 'start' | 'end', into: St
   return refuse(call, `ERR invalid ${side} ID for the interval`)
 }
 
-/** A counter that a client sets; NaN if it is no integer. Counters stop where doubles are no longer exact. */
+/** Parses a client-supplied counter, clamped to MAX_SAFE_INTEGER. Returns NaN if it is not an integer. */
 export function counterAt(call: Call, i: number): number {
   return Math.min(call.integer(i), Number.MAX_SAFE_INTEGER)
 }
 
-/** The name of a group or consumer. A name that is too long is cut, but stays too long to match any. */
+/** Reads a group or consumer name. An overlong name is truncated to one byte over the limit, so it matches nothing. */
 export function nameAt({ bytes, ends, starts }: Args, i: number): string {
   return bytes.toString('latin1', starts[i]!, Math.min(ends[i]!, starts[i]! + NAME_BYTES_MAX + 1))
 }
 
-/** May a group or consumer of this name be created? */
+/** Checks the length of a new group or consumer name. */
 export function checkName(call: Call, i: number): boolean {
   if (call.args.length(i) <= NAME_BYTES_MAX) return true
   return refuse(call, `ERR the name of a group or consumer must not be longer than ${NAME_BYTES_MAX} bytes`)
 }
 
-/** Argument i as errors quote it: up to its first zero byte. */
+/** Quotes argument i for an error message, truncated at the first NUL byte. */
 export function quoted(args: Args, i: number): string {
   return `'${nameAt(args, i).split('\0', 1)[0]}'`
 }

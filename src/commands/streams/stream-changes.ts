@@ -1,6 +1,6 @@
 /**
- * Stream changes [Machine]: what all writing stream commands share. A command changes the stream, notes each change as an
- * edit for the replicas, and commits: all its edits of one key become one effect.
+ * Helpers shared by stream write commands. A command modifies the stream, records each change as an edit for
+ * replication, and then commits, which combines all its edits to one key into a single effect.
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Consumer, ConsumerGroup } from '../../store/streams/consumer-group.ts'
@@ -13,18 +13,18 @@ import { nameAt } from './stream-arguments.ts'
 
 const edits = new EditWriter(new ByteWriter())
 
-/** Null if there are no replicas to tell. A command that notes an edit must commit. */
+/** Returns null if effects are not being recorded. A command that records an edit must commit. */
 export function editsOf(call: Call): EditWriter | null {
   return call.effects.isOn ? edits : null
 }
 
-/** Stamps the change and records its effect. Clients that watch the key or wait for it are told. */
+/** Assigns a new version, records the effect, and notifies clients that watch or are blocked on the key. */
 export function commit(call: Call, ref: number): void {
   call.space.changed(ref)
   recordEffect(call, ref)
 }
 
-/** The same for a change that leaves the entries as they are. As in Redis, it aborts no transaction and wakes no client. */
+/** Like `commit`, for metadata-only changes. As in Redis, it neither triggers WATCH nor wakes blocked clients. */
 export function commitQuietly(call: Call, ref: number): void {
   const { space } = call
   const stream = streamOf(space, ref)
@@ -56,8 +56,8 @@ export function wholeMs(call: Call): number {
 }
 
 /**
- * False: the consumer is new and memory is full, and the error is replied. Known consumers go on, so that a full stream can be
- * worked off. So does a script, which must not end half done.
+ * Writes an error reply and returns false if memory is full and the consumer is new. Existing consumers are exempt so
+ * that a full stream can be drained, and scripts are exempt so that they do not fail halfway.
  */
 export function checkRoom(call: Call, ref: number, group: ConsumerGroup, consumerAt: number): boolean {
   const { args, node, session, space } = call
@@ -66,7 +66,10 @@ export function checkRoom(call: Call, ref: number, group: ConsumerGroup, consume
   return refuse(call, noRoomError(node))
 }
 
-/** The consumer at argument `consumerAt` is active now; it is created if it is new. Its group must be noted before. */
+/**
+ * Updates the last-seen time of the consumer at argument `consumerAt`, creating it if needed. The group edit must be
+ * recorded first.
+ */
 export function seeConsumer(call: Call, group: ConsumerGroup, keyAt: number, consumerAt: number): Consumer {
   const known = group.consumers.size
   const consumer = group.see(nameAt(call.args, consumerAt), wholeMs(call))
@@ -75,7 +78,7 @@ export function seeConsumer(call: Call, group: ConsumerGroup, keyAt: number, con
   return consumer
 }
 
-/** Makes the entry pending for the consumer that was seen last. */
+/** Makes the entry pending for `consumer`, which must come from the latest `touchConsumer` call. */
 export function assign(
   call: Call,
   group: ConsumerGroup,

@@ -1,6 +1,6 @@
 /**
- * Stream claims [Table]: XCLAIM and XAUTOCLAIM give pending entries to another consumer, usually because their consumer has
- * died. Both also drop the pending entries that they find deleted from the stream.
+ * XCLAIM and XAUTOCLAIM, which transfer pending entries to another consumer, typically after a consumer has failed.
+ * Both also drop pending entries that have been deleted from the stream.
  */
 
 import { TYPE_STREAM } from '../../store/entry.ts'
@@ -25,14 +25,14 @@ import { cursor, writeEntry, writeId } from './stream-replies.ts'
 const CONSUMER_AT = 3
 const DEFAULT_COUNT = 100
 const COUNT_LIMIT = 2n ** 59n
-/** XAUTOCLAIM looks at so many pending entries for each one that it may claim. */
+/** XAUTOCLAIM scans at most COUNT times this many pending entries. */
 const ATTEMPTS_PER_ENTRY = 10
 
-/** One running claim: its options, and the changes it makes. */
+/** Options and state of one XCLAIM or XAUTOCLAIM call. */
 class Claim {
   minIdleMs = 0
   deliveredMs: number
-  /** Negative: the delivery count goes up by one. */
+  /** The RETRYCOUNT option. If negative, the delivery count is incremented instead (except with JUSTID). */
   retryCount = -1
   isForced = false
   isJustId = false
@@ -54,12 +54,12 @@ class Claim {
     return cursor.find(streamOf(this.#call.space, this.#ref).nodes, id)
   }
 
-  /** Is the group's current pending entry idle for long enough? */
+  /** True if the group's current pending entry has been idle for at least `minIdleMs`. */
   get isIdle(): boolean {
     return Math.max(0, wholeMs(this.#call) - this.#group.pending.get(DELIVERED_MS)) >= this.minIdleMs
   }
 
-  /** Gives the entry at the cursor to the consumer, and writes it. */
+  /** Assigns the entry at the cursor to the consumer and writes it to the reply. */
   take(): void {
     const call = this.#call
     const group = this.#group
@@ -78,7 +78,7 @@ class Claim {
     editsOf(this.#call)?.acknowledge(id)
   }
 
-  /** The first edit names the group and its position. */
+  /** Records the group and its position, which must be the first edit. */
   noteGroup(): void {
     if (!this.#hasChanged) editsOf(this.#call)?.group(this.#group)
     this.#hasChanged = true
@@ -141,7 +141,7 @@ function readOptions(call: Call, from: number, claim: Claim, lastId: StreamId): 
       else claim.deliveredMs = option === 'IDLE' ? nowMs - value : value
     } else return refuse(call, `ERR Unrecognized XCLAIM option ${quoted(args, i)}`)
   }
-  // The clock of the client may differ from ours: an impossible time is no error.
+  // The client's clock may differ from ours, so an impossible time is reset to now rather than rejected.
   if (claim.deliveredMs < 0 || claim.deliveredMs > nowMs) claim.deliveredMs = nowMs
   return true
 }
@@ -173,7 +173,7 @@ function xautoclaim(call: Call): void {
   claim.end()
 }
 
-/** The reply begins with the id at which the scan has stopped. So the scan comes first, and the changes follow. */
+/** The reply starts with the next cursor, so scan first and apply the changes afterward. */
 function claimFrom(
   { reply }: Call,
   claim: Claim,

@@ -1,4 +1,6 @@
-/** Stream deletes [Table]: XDEL, and XDELEX and XACKDEL of Redis 8.2, which also say what becomes of pending entries. */
+/**
+ * XDEL, plus XDELEX and XACKDEL from Redis 8.2, which also control what happens to pending entries.
+ */
 import { TYPE_STREAM } from '../../store/entry.ts'
 import type { ConsumerGroup } from '../../store/streams/consumer-group.ts'
 import { type Stream, streamOf } from '../../store/streams/stream.ts'
@@ -10,16 +12,19 @@ import { groupAt } from './group-lookup.ts'
 import { checkIds, parseId, readId } from './stream-arguments.ts'
 import { commit, commitQuietly, editsOf } from './stream-changes.ts'
 
-/** KEEPREF: the entry stays pending. DELREF: no longer, in any group. ACKED: it is deleted only if no group needs it. */
+/**
+ * KEEPREF leaves the entry pending. DELREF removes it from every group's pending list. ACKED deletes it only if all
+ * groups have acknowledged it.
+ */
 const POLICIES = ['KEEPREF', 'DELREF', 'ACKED'] as const
 
-// The replies for one id.
+// Per-id reply codes.
 const NOT_FOUND = -1
 const DELETED = 1
 const STILL_NEEDED = 2
 
 const id = new StreamId()
-/** The running request. `first`: the argument with the first id. */
+/** State of the current request. `first` is the index of the first id argument. */
 const request = { policy: '' as (typeof POLICIES)[number] | '', first: 0, count: 0, hasAcknowledged: false }
 
 function xdel(call: Call): void {
@@ -58,7 +63,7 @@ function deleteByPolicy(call: Call, hasGroup: boolean): void {
   else if (request.hasAcknowledged) commitQuietly(call, ref)
 }
 
-/** False: the entry must stay, because a group has yet to read it or to acknowledge it. */
+/** Returns false if the entry must be kept because some group has not yet read or acknowledged it. */
 function applyPolicy(call: Call, stream: Stream): boolean {
   for (const group of stream.groups.values()) {
     if (request.policy === 'DELREF') acknowledge(call, group)

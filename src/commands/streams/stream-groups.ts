@@ -1,4 +1,6 @@
-/** Stream groups [Table]: XGROUP and its sub-commands, which create, move and remove consumer groups and their consumers. */
+/**
+ * XGROUP and its subcommands, which manage consumer groups and their consumers.
+ */
 
 import { TYPE_STREAM } from '../../store/entry.ts'
 import { UNKNOWN_COUNT } from '../../store/streams/consumer-group.ts'
@@ -79,7 +81,7 @@ function destroy(call: Call): void {
   streamOf(call.space, ref).removeGroup(group)
   editsOf(call)?.removeGroup(group)
   commitQuietly(call, ref)
-  // The consumers that wait in this group get an error.
+  // Wake the consumers blocked on this group so that they receive an error.
   call.node.waiters.onKeyChanged(call.database, ref, TYPE_STREAM)
   call.notify(NOTIFY_STREAM, 'xgroup-destroy', 2)
   call.reply.integer(1)
@@ -112,7 +114,7 @@ function removeConsumer(call: Call): void {
   call.reply.integer(size)
 }
 
-/** 0: the error is replied. */
+/** Writes an error reply and returns 0 if the key is missing or is not a stream. */
 function findStream(call: Call): number {
   const ref = call.findTypedForWrite(2, TYPE_STREAM)
   if (ref === 0) call.reply.error(NEEDS_KEY)

@@ -1,4 +1,6 @@
-/** Stream info [Table]: XINFO and its sub-commands, which describe a stream, its consumer groups and their consumers. */
+/**
+ * XINFO STREAM, GROUPS and CONSUMERS.
+ */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { TYPE_STREAM } from '../../store/entry.ts'
 import {
@@ -31,7 +33,7 @@ const HELP: readonly string[] = [
   '    Show information about the stream.',
 ]
 
-/** The fields of a map in the reply. A function writes its value itself. */
+/** The fields of a map reply. A function value is a callback that writes the value. */
 type Fields = Readonly<Record<string, number | string | StreamId | null | (() => void)>>
 
 function describeStream(call: Call): void {
@@ -89,7 +91,7 @@ function describeConsumers(call: Call): void {
   }))
 }
 
-/** 0: the error is replied. */
+/** Writes an error reply and returns 0 if the key is missing or is not a stream. */
 function findStream(call: Call): number {
   const ref = call.findTyped(2, TYPE_STREAM)
   if (ref === 0) call.reply.error(NO_SUCH_KEY)
@@ -117,7 +119,10 @@ function positionOf(stream: Stream, group: ConsumerGroup): Fields {
   }
 }
 
-/** `table` is that of the group, whose entries also name their consumer, or that of one consumer. `countMax` 0: all. */
+/**
+ * `table` is the pending list of the group or of one consumer; the group's entries also include the consumer name. A
+ * `countMax` of 0 means no limit.
+ */
 function pendingOf(reply: ReplyWriter, group: ConsumerGroup, table: IdTable, countMax: number): Fields {
   const isOfGroup = table === group.pending
   const count = Math.min(table.size, countMax || table.size)

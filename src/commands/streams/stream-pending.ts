@@ -1,4 +1,6 @@
-/** Stream pending [Table]: XPENDING lists the entries that a group has delivered, until XACK acknowledges them. */
+/**
+ * XPENDING, which lists a group's delivered but unacknowledged entries, and XACK.
+ */
 import { TYPE_STREAM } from '../../store/entry.ts'
 import {
   byName,
@@ -55,7 +57,7 @@ function xpending(call: Call): void {
   else list(call, group, holder.pending, minIdleMs, count)
 }
 
-/** Writes the pending entries from `id` to `end`. `table` is that of the group, or of one consumer. */
+/** Writes the pending entries from `id` to `end`. `table` is the pending list of the group or of one consumer. */
 function list(call: Call, group: ConsumerGroup, table: IdTable, minIdleMs: number, countMax: number): void {
   const { reply } = call
   const { pending } = group

@@ -1,8 +1,9 @@
 /**
- * Stream read [Table]: XREAD and XREADGROUP, which read several streams and may wait for new entries.
+ * XREAD and XREADGROUP, which read several streams and may block for new entries.
  *
- * A waiting request runs again when one of its keys changes, and at the next primary after a failover. `$` would then mean a
- * later id, and the client would miss entries. So the request waits with each `$` replaced by the id that it meant at first.
+ * A blocked request is re-executed when one of its keys changes, or on the new primary after a failover. By then `$`
+ * would resolve to a later id and the client would miss entries, so each `$` is replaced with a concrete id before
+ * blocking.
  */
 
 import { Args } from '../../../resp/index.ts'
@@ -28,7 +29,7 @@ const DOLLAR_IN_GROUP =
   'specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.'
 const NEW_WITHOUT_GROUP =
   'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.'
-/** A client that has waited without COUNT gets at most so many entries. */
+/** Default COUNT for a client that is woken after blocking. */
 const WOKEN_COUNT = 1000
 
 const UNBALANCED = "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified."
@@ -41,11 +42,11 @@ class ReadOptions {
   /** The id of the key at argument i is argument i + keyCount. */
   firstKey = 0
   keyCount = 0
-  /** 0: no limit. */
+  /** 0 means no limit. */
   count = 0
-  /** The argument after BLOCK; 0: there is none. */
+  /** Index of the BLOCK timeout, or 0 if absent. */
   timeoutAt = 0
-  /** The argument after GROUP, which the consumer follows; 0: there is none. */
+  /** Index of the group name, which is followed by the consumer name, or 0 if absent. */
   groupAt = 0
   isNoAck = false
 
@@ -123,7 +124,7 @@ function read(call: Call, isGroupRead: boolean): void {
   finish(call, mark, count)
 }
 
-/** Replies only for the key that has woken the client. */
+/** Serves only the key that woke the client. */
 function readWoken(call: Call): void {
   const { args, node, reply, space } = call
   let i = options.firstKey
@@ -160,12 +161,15 @@ function checkKey(call: Call, i: number): boolean {
   const wantsNew = args.is(idAt, '>')
   if (!wantsNew && !readId(call, idAt, id)) return false
   if (group === undefined) return !wantsNew || refuse(call, NEW_WITHOUT_GROUP)
-  // A consumer that asks for new entries is created only when there are some.
+  // With `>`, the consumer is only created if there are new entries.
   if (wantsNew && streamOf(call.space, ref).topId.compare(group.lastId) <= 0) return true
   return checkRoom(call, ref, group, options.groupAt + 1)
 }
 
-/** False: the stream has no room for the entries that may become pending, and the error is replied. A key may be named often. */
+/**
+ * Writes an error reply and returns false if the new pending entries could exceed the stream's size limit. Allows for
+ * the same key being listed repeatedly.
+ */
 function hasRoom(call: Call, ref: number): boolean {
   if (options.groupAt === 0) return true
   const { length } = streamOf(call.space, ref)
@@ -173,7 +177,7 @@ function hasRoom(call: Call, ref: number): boolean {
   return !refusesDeliveries(call, ref, count)
 }
 
-/** Writes the key at argument i with its entries. False: it has nothing for the client. */
+/** Writes the key at argument i and its entries. Returns false if there is nothing to deliver. */
 function readKey(call: Call, ref: number, i: number): boolean {
   const { args, reply } = call
   const idAt = i + options.keyCount
@@ -200,7 +204,7 @@ function readKey(call: Call, ref: number, i: number): boolean {
   return true
 }
 
-/** Writes the entries from `id` on, and returns their number. */
+/** Writes the entries starting at `id` and returns how many were written. */
 function deliverNew(call: Call, stream: Stream, group: ConsumerGroup, consumer: Consumer): number {
   let count = 0
   for (let has = cursor.seekUp(stream.nodes, id); has; has = cursor.next(stream.nodes)) {
@@ -213,7 +217,10 @@ function deliverNew(call: Call, stream: Stream, group: ConsumerGroup, consumer: 
   return count
 }
 
-/** Writes the consumer's pending entries from `id` on, and returns their number. A deleted entry has nil for its fields. */
+/**
+ * Writes the consumer's pending entries starting at `id` and returns how many were written. A deleted entry has nil
+ * fields.
+ */
 function deliverPending(call: Call, stream: Stream, group: ConsumerGroup, consumer: Consumer): number {
   const { reply } = call
   let count = 0
@@ -241,7 +248,7 @@ function wait(call: Call): void {
   })
 }
 
-/** Null: the request has no `$`. */
+/** Returns the request with each `$` replaced by the stream's last id, or null if it has no `$`. */
 function withoutDollars(call: Call): Args | null {
   const { args, space } = call
   let words: (Buffer | string)[] | undefined
@@ -256,7 +263,7 @@ function withoutDollars(call: Call): Args | null {
   return words === undefined ? null : Args.fromList(words)
 }
 
-/** A new entry goes to one consumer of a group. The requests of all other consumers need not run again. */
+/** A new entry goes to only one consumer in a group. This condition avoids re-executing the other consumers' requests. */
 function groupCondition(space: Keyspace, name: string): WaitCondition {
   return (ref) => {
     if (!isStream(space, ref)) return true

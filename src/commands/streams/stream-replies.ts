@@ -1,6 +1,6 @@
 /**
- * Stream replies [Rule]: writes ids, entries and ranges of entries, as all stream commands reply with them. An entry has many
- * short parts, which are the same in RESP2 and RESP3. They go straight into the output buffer.
+ * Serializes stream ids, entries and ranges for replies. An entry consists of many short parts that are identical in
+ * RESP2 and RESP3, so they are written directly into the output buffer.
  */
 import { decimalWidth, type ReplyWriter, writeDecimal } from '../../../resp/index.ts'
 import { reusable } from '../../store/reusable.ts'
@@ -12,11 +12,11 @@ export const cursor = reusable(new StreamCursor())
 
 const ARRAY = 42
 const BULK = 36
-/** The line before an array or a bulk string, and the line end after the string. */
+/** Upper bound on the RESP framing of one value: the header line plus a bulk string's trailing CRLF. */
 const FRAME_BYTES_MAX = 16
 const STEP_MS_MAX = 1_000_000
 
-// The id written last. The next one is mostly a little later, so that only its last digits differ.
+// Caches the last id written. The next id is usually slightly later, so only its last digits differ.
 const textWords = new Int32Array(Math.ceil(ID_TEXT_BYTES_MAX / 4))
 const text = Buffer.from(textWords.buffer)
 const printed = new StreamId()
@@ -45,7 +45,7 @@ function putId(to: Buffer, at: number, id: StreamId): number {
   if (!id.hasSameMs(printed)) printMs(id)
   const length = id.printSequence(text, sequenceAt)
   at = putLine(to, at, BULK, length)
-  // Four bytes a step (little endian). Up to three bytes too many land in reserved room.
+  // Copy four bytes per step (little endian). This may overrun by up to three bytes, into reserved space.
   for (let i = 0; i < length; i += 4) {
     const word = textWords[i >> 2]!
     to[at + i] = word
@@ -56,7 +56,7 @@ function putId(to: Buffer, at: number, id: StreamId): number {
   return endLine(to, at + length)
 }
 
-/** Adds a small step to the digits that are there: dividing a time of thirteen digits costs much more. */
+/** Adds a small delta to the cached digits, which is much cheaper than formatting a 13-digit timestamp by division. */
 function printMs(id: StreamId): void {
   const step = id.msLow - printed.msLow
   let carry = id.msHigh === printed.msHigh && step > 0 && step < STEP_MS_MAX ? step | 0 : -1
@@ -87,7 +87,7 @@ function endLine(to: Buffer, at: number): number {
   return at + 2
 }
 
-/** Writes an array of the entries from one id to another, upwards (1) or downwards (-1). `countMax` 0: all. */
+/** Writes the entries between two ids as an array, ascending (1) or descending (-1). A `countMax` of 0 means no limit. */
 export function writeRange(
   reply: ReplyWriter,
   { nodes }: Stream,

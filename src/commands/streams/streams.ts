@@ -1,4 +1,6 @@
-/** Streams [Table]: the commands that count and list the entries of a stream, and the table of the whole family. */
+/**
+ * XLEN, XRANGE, XREVRANGE and XSETID, plus the combined list of all stream commands.
+ */
 
 import { TYPE_STREAM } from '../../store/entry.ts'
 import { streamOf } from '../../store/streams/stream.ts'

@@ -1,7 +1,7 @@
 /**
- * Counters [Table]: strings that hold numbers. Integers are computed as doubles while old value, result and increment
- * are safe integers, with the digits read and written in place; beyond that in BigInt. Floats are the long doubles of
- * Redis, and their result is replicated as the whole entry.
+ * The INCR and DECR family. If the old value, increment and result are all safe integers, arithmetic uses doubles and
+ * rewrites the digits in place; otherwise it uses BigInt. INCRBYFLOAT emulates Redis' long double and replicates the
+ * resulting value.
  */
 import { decimalWidth, writeDecimal } from '../../../resp/index.ts'
 import { TYPE_STRING } from '../../store/entry.ts'
@@ -129,7 +129,7 @@ function incrbyfloat(call: Call): void {
   call.reply.bulkText(text)
 }
 
-/** The string entry at argument 1 (`ref`, or 0: none yet), resized to `length` bytes. Its expiry stays. */
+/** Resizes the string at argument 1 to `length` bytes, preserving its expiry, or creates it if `ref` is 0. */
 function makeText(call: Call, ref: number, length: number): number {
   return ref === 0 ? call.create(1, TYPE_STRING, length) : call.space.resizeValue(ref, length, 0)
 }

@@ -1,7 +1,7 @@
 /**
- * LCS [Table]: the longest common subsequence of two strings, by the classic table of lengths: cell (i, j) has the
- * length for the first i bytes of one string and the first j of the other. A cell takes four bytes; a table larger than
- * proto-max-bulk-len is refused. Walking back from the last cell gives the text and the ranges.
+ * LCS: longest common subsequence by dynamic programming. Cell (i, j) holds the LCS length of the first i bytes of one
+ * string and the first j of the other. Each cell takes four bytes, and a table larger than proto-max-bulk-len is
+ * rejected. Backtracking from the last cell yields the subsequence and the match ranges.
  */
 import { TYPE_STRING } from '../../store/entry.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
@@ -60,7 +60,7 @@ function textOf(call: Call, ref: number): Text {
   return { bytes: entries.valueBuffer(ref), start: entries.valueStart(ref), length: entries.valueLength(ref) }
 }
 
-/** Undefined: invalid, and the error is replied. */
+/** Writes an error reply and returns undefined if the options are invalid. */
 function readOptions(call: Call): Options | undefined {
   const args = call.args
   const options: Options = {

@@ -8,7 +8,7 @@ export function stringBytesMax({ budget }: Call): number {
   return budget.limits.stringBytesMax
 }
 
-/** True if `byteCount` is too long for a string; then the error is replied. */
+/** Writes an error reply and returns true if `byteCount` exceeds the string size limit. */
 export function refusesLength(call: Call, byteCount: number): boolean {
   if (byteCount <= stringBytesMax(call)) return false
   call.reply.error(STRING_TOO_LONG)

@@ -1,6 +1,6 @@
 /**
- * String ranges [Table]: reads, overwrites and appends parts of a string, and returns its length. A string changed here
- * becomes `raw` and keeps spare room, so that appending byte by byte does not copy the value each time.
+ * APPEND, STRLEN, GETRANGE and SETRANGE. A modified string switches to the `raw` encoding and keeps spare capacity, so
+ * that repeated small appends do not copy the value each time.
  */
 import { TYPE_STRING } from '../../store/entry.ts'
 import { growString, writeString } from '../../store/strings/string.ts'
@@ -75,7 +75,7 @@ function append(call: Call): void {
   overwrite(call, ref, offset, 2, offset + added, 'append')
 }
 
-/** Writes argument `value` at `offset` of a string that will have `length` bytes. Replies that length. */
+/** Grows the string to `length` bytes, writes argument `value` at `offset`, and replies with the length. */
 function overwrite(
   call: Call,
   ref: number,

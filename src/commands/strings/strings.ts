@@ -1,7 +1,6 @@
 /**
- * Strings [Table]: sets and reads whole values: SET with its options and older forms, GET and its variants that also
- * change the key, and the commands over many keys. Counters, ranges and LCS have their own files and join the table
- * here. A write is replicated as the whole entry, so that replicas never depend on the old value.
+ * Whole-value string commands: SET, GET and their variants, including the multi-key ones. Also aggregates the counter,
+ * range and LCS commands. Writes replicate the whole entry, so replicas never depend on the old value.
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -32,7 +31,7 @@ function replyValue(call: Call, ref: number): void {
   call.reply.bulk(entries.valueBuffer(ref), start, start + entries.valueLength(ref))
 }
 
-/** Replies the string at argument 1, or nil. Returns its ref, 0, or WRONG_TYPE_REF (error replied). */
+/** Writes the string at argument 1, nil, or a WRONGTYPE error. Returns its ref, 0, or WRONG_TYPE_REF respectively. */
 function replyCurrent(call: Call): number {
   const ref = call.findTyped(1, TYPE_STRING)
   if (ref === 0) call.reply.nil()
@@ -40,7 +39,7 @@ function replyCurrent(call: Call): number {
   return ref
 }
 
-/** Sets the key at argument `key` to argument `key + 1`, without expiry. Replies nothing. */
+/** Sets the key at argument `key` to argument `key + 1`, without expiry. Writes no reply. */
 function store(call: Call, key: number): void {
   const args = call.args
   const starts = args.starts
@@ -61,7 +60,7 @@ function store(call: Call, key: number): void {
   call.effects.put(ref)
 }
 
-/** Sets the key, whose entry is `ref` (0: none), to argument `value`. An `expiryMs` of 0 means none. */
+/** Sets the key to argument `value`. `ref` is its current entry, or 0. An `expiryMs` of 0 sets no expiry. */
 function storeAt(
   call: Call,
   ref: number,
@@ -83,7 +82,7 @@ function storeAt(
 
 const expiring = { expiryMs: 0 }
 
-/** The same, whatever the key holds. */
+/** Unconditionally sets the key at argument 1 and replies OK. */
 function overwrite(call: Call, value: number, expiryMs: number): void {
   const { bytes, ends, starts } = call.args
   expiring.expiryMs = expiryMs
@@ -143,7 +142,7 @@ function refusesKey(options: number, ref: number): boolean {
   return (options & (ref === 0 ? OPTION_XX : OPTION_NX)) !== 0
 }
 
-/** IFEQ or IFNE at argument i, against the string of the entry (0: none). */
+/** Evaluates the IFEQ or IFNE condition at argument i against the entry (0 if missing). */
 function meetsComparison(call: Call, ref: number, i: number): boolean {
   return holds(call, ref, i + 1) === call.args.is(i, 'IFEQ')
 }
@@ -305,7 +304,8 @@ function keysOfMsetex(call: Call, into: number[]): void {
   if (end <= call.args.count) for (let i = 2; i < end; i += 2) into.push(i)
 }
 
-// The options of SET and GETEX are one number, so that nothing is allocated: a bit for each, and which of EX, PX, EXAT and PXAT was given.
+// SET and GETEX options are packed into one number to avoid allocation: one bit per flag, plus the expiry mode (EX, PX,
+// EXAT or PXAT).
 
 const OPTION_NX = 1
 const OPTION_XX = 2
@@ -324,16 +324,19 @@ function expiryOf(options: number): number {
   return (options & EXPIRY_MASK) >>> EXPIRY_SHIFT
 }
 
-/** The argument with the amount of the expiry in the options that were read last. */
+/** Argument index of the expiry value in the most recently parsed options. */
 let expiryAt = 0
-/** The argument with IFEQ or IFNE in the options that were read last; 0: there is none. */
+/** Argument index of IFEQ or IFNE in the most recently parsed options, or 0 if absent. */
 let comparedAt = 0
 
 function isComparison(args: Args, i: number): boolean {
   return args.is(i, 'IFEQ') || args.is(i, 'IFNE')
 }
 
-/** The options of SET or MSETEX from argument `from` on, in any order. OPTIONS_BROKEN if they conflict. */
+/**
+ * Parses SET or MSETEX options, in any order, starting at argument `from`. Returns INVALID_OPTIONS on a syntax error or
+ * conflict.
+ */
 function readSetOptions(args: Args, from: number, isOneKey: boolean): number {
   let options = 0
   comparedAt = 0
@@ -369,7 +372,7 @@ function readGetexOptions(args: Args): number {
   return options
 }
 
-/** The same expiry option may be repeated (the last amount counts); two different ones conflict. */
+/** Repeating an expiry option is allowed (the last value wins); two different ones conflict. */
 function withExpiry(args: Args, i: number, options: number): number {
   const word = expiryWord(args, i)
   if (word === 0 || i + 1 === args.count) return OPTIONS_BROKEN

@@ -1,7 +1,7 @@
 /**
- * Transactions [Table]: MULTI opens a queue on the session, dispatch fills it, and EXEC runs it. WATCH makes EXEC fail
- * if a watched key was changed. No other command runs in between, because a turn is never interrupted. EXEC runs each
- * queued row through the node's `runRow` (execute.ts).
+ * MULTI, EXEC, DISCARD, WATCH and UNWATCH. MULTI opens a queue on the session, the dispatcher fills it, and EXEC runs
+ * each queued command through the executor (execute.ts). EXEC fails if a watched key has changed. No other client's
+ * command can interleave with a transaction.
  */
 import { Spares } from '../../../resp/index.ts'
 import type { Session } from '../../session/session.ts'
@@ -29,7 +29,7 @@ const OVER_BUDGET =
 
 const spares = new Spares(64, () => new Transaction(0, WRITE | MAY_REPLICATE))
 
-/** For a transaction that has ended, and to which nothing refers any more. */
+/** Returns a finished transaction to the pool. No references to it may remain. */
 export function recycleTransaction(transaction: Transaction): void {
   if (transaction.clear()) spares.give(transaction)
 }
@@ -67,8 +67,8 @@ function exec(call: Call): void {
 }
 
 /**
- * Stops at a script that moves to a thread. Dispatch calls it again for the rest when that script has ended. The reply of EXEC
- * begins at `start`.
+ * Runs the queued commands. Returns early if a script moves to the worker thread; the dispatcher calls it again when
+ * that script ends. `start` is the offset of the EXEC reply.
  */
 export function runQueue(call: Call, session: Session, transaction: Transaction, start: number): void {
   const { node } = call
@@ -83,7 +83,7 @@ export function runQueue(call: Call, session: Session, transaction: Transaction,
     if (node.scripting.long !== null) return
   }
   session.transaction = null
-  // The next transaction has other keys at the same places.
+  // The next transaction reuses this buffer, with different keys at the same offsets.
   node.space.ahead.forgetKeysIn(transaction.bytes)
   if (!transaction.isRolledBack && !rollBackIfOverBudget(call, session))
     return recycleTransaction(transaction)

@@ -1,6 +1,6 @@
 /**
- * Admin routes [Table]: the HTTP routes that change the mesh. Each answers 202 when the work has begun; the overview shows its
- * progress. A command that could lose keys is refused, unless it is forced.
+ * HTTP routes that modify the mesh. Each responds with 202 once the work has started; the overview shows its progress.
+ * A command that could lose keys is refused unless forced.
  */
 import { isAddress, splitAddress } from '../../../gossip/index.ts'
 import {

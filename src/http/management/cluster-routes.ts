@@ -1,6 +1,6 @@
 /**
- * Cluster routes [Table]: the HTTP routes that report about the whole mesh: members, ring, heartbeats, the overview and its
- * stream, the last hour, the hot and the large keys, the owners of a key, and the diagnosis.
+ * HTTP routes that report on the whole mesh: members, ring, heartbeats, the overview and its event stream, the last
+ * hour's history, hot and large keys, key owners, and diagnostics.
  */
 import { Buffer } from 'node:buffer'
 import { DATABASE } from '../../mesh/management/agent-requests.ts'
@@ -53,7 +53,7 @@ const history = operation('GET', '/cluster/history', 'read', {
   },
 })
 
-/** The read token may not list the names of keys, here as with SCAN. */
+/** Requires write access because, as with SCAN, the read token may not list key names. */
 const top = operation('GET', '/cluster/top', 'write', {
   keysCommand: 'scan',
   summary: 'The hot keys, the largest keys and streams, and the memory of each prefix',
@@ -142,13 +142,13 @@ const owners = ['/cluster/owners/:key', '/dist/owners'].map((path) =>
   }),
 )
 
-/** For admins only, because it names weak secrets. */
+/** Admin only, because it reveals which secrets are weak. */
 const doctor = operation('GET', '/cluster/doctor', 'admin', {
   summary: 'Checks keys, memory, bus ports, UDP, clocks, versions, settings and secrets of all nodes',
   output: DIAGNOSIS,
   needsData: true,
   run: ({ management, mesh, overviews }, _input, done) => {
-    // Such a node gossips no more, which would look like blocked UDP.
+    // A node that has left no longer gossips, which would look like blocked UDP.
     if (mesh?.members.decommission.state === 'gone') return done(HAS_LEFT)
     checkUp(management, (checkup) =>
       overviews.next((overview) => done({ findings: diagnose(checkup, overview) })),
@@ -156,7 +156,7 @@ const doctor = operation('GET', '/cluster/doctor', 'admin', {
   },
 })
 
-/** It names keys, as `top` does. */
+/** Reveals key names, so it requires the same access as `top`. */
 const scrub = operation('GET', '/cluster/scrub', 'write', {
   keysCommand: 'scan',
   summary: 'The progress and the result of the latest deep repair on each node',

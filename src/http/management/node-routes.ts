@@ -1,6 +1,6 @@
 /**
- * Node routes [Table]: the HTTP routes that show the replication state of this node alone: counters, hints, tombstones, its
- * Merkle tree, its keys and its commands.
+ * HTTP routes that report this node's local state: replication counters, hints, tombstones, Merkle tree, keys and
+ * commands.
  */
 import { Buffer } from 'node:buffer'
 import { NODE_NAME } from '../../mesh/management/reports.ts'
@@ -27,7 +27,7 @@ import { type DescribedRoute, operation } from './operation.ts'
 
 const HASHES = 2 ** 32
 const VISITS_MAX = 5000
-/** A walk that stops inside a slot has a cost of its own, however few entries it returns. */
+/** A walk that stops inside a slot has a fixed cost, however few entries it returns. */
 const VISITS_PER_WALK_MIN = 100
 const KEY_BYTES_MAX = 1024
 
@@ -59,8 +59,8 @@ const KEY_PAGE = object({
 })
 
 /**
- * Lists the keys of this node with their versions, a page at a time. A page visits a limited number of entries and shows a
- * limited part of each key. The cursor is a slot and a hash, so a key that exists all the time is listed once.
+ * Returns one page of this node's keys with their versions. The entries visited per page and the bytes shown per key
+ * are bounded. The cursor is a slot and a hash, so a key that exists throughout the scan is listed exactly once.
  */
 function keyPageOf(
   space: Keyspace,
@@ -184,7 +184,7 @@ const merkle = operation('GET', '/internal/merkle', 'read', {
   },
 })
 
-/** The read token may not list the names of keys, here as with SCAN. */
+/** Requires write access because, as with SCAN, the read token may not list key names. */
 const keys = operation('GET', '/internal/keys', 'write', {
   keysCommand: 'scan',
   summary: 'A page of the keys that this node stores, replicas included',

@@ -1,5 +1,5 @@
 /**
- * OpenAPI [Rule]: makes the OpenAPI 3.1 document of a node from its table of routes, when somebody asks for it.
+ * Generates the node's OpenAPI 3.1 document from the route table on first request.
  */
 import { VERSION } from '../../config/version.ts'
 import { DATABASE } from '../../mesh/management/agent-requests.ts'
@@ -17,7 +17,7 @@ type Described = Address & Description
 
 const JSON_TYPE = 'application/json'
 
-/** The paths of the REST API that are no plain commands. They have no rows in the table of routes. */
+/** REST API paths that are not plain commands. They are not in the route table. */
 export function restRoutes(): Address[] {
   return [
     ...[...ENDPOINTS.keys()].map((path) => ({ method: 'POST', path, access: 'read' }) as const),
@@ -120,12 +120,12 @@ function requestOf({ input, method, path }: Described): Json {
   return { parameters }
 }
 
-/** By method and path. */
+/** Keyed by method and path. */
 type Descriptions = Readonly<Record<string, Description>>
 
 /**
- * What the OpenAPI document says about the routes that read their requests by themselves: health, REST, items and the page. A
- * test fails if a route has no row, or if a real response does not fit its row.
+ * OpenAPI descriptions of the routes that parse their own requests: health, REST, items and the web page. A test fails
+ * if a route has no description or a real response does not match it.
  */
 export function descriptions(): Descriptions {
   return {

@@ -1,6 +1,6 @@
 /**
- * Operation [Rule]: makes a route from a row with schemas. The same schemas check the request, give the function of the row its
- * types, and describe the route in the OpenAPI document.
+ * Builds a route from a spec with schemas. The same schemas validate the request, type the handler and describe the
+ * route in the OpenAPI document.
  */
 import { closed, mismatchOf, type Schema } from '../../mesh/management/schema.ts'
 import { isProblem, type Json } from '../item-json.ts'
@@ -8,15 +8,15 @@ import { badRequest, type Problem } from '../item-port.ts'
 import { BUSY } from '../node-items.ts'
 import { answerOf, type HttpContext, type HttpHead, jsonOf, type Route, type Visit } from '../route.ts'
 
-/** What the OpenAPI document says about a route. */
+/** A route's OpenAPI description. */
 export interface Description<Input = unknown, Output = unknown> {
   readonly summary: string
-  /** The JSON body of a POST; else the query and the parameter in the path. */
+  /** The JSON body for POST; otherwise the query and path parameters. */
   readonly input?: Schema<Input>
   readonly output: Schema<Output>
   /** The output in MessagePack, if that differs. */
   readonly packedOutput?: Schema
-  /** Those that come with `output`. Default: 200. */
+  /** The status codes whose body is `output`. Default: 200. */
   readonly statuses?: readonly number[]
   /** Default: JSON, and MessagePack for a client that asks for it. */
   readonly mediaType?: string
@@ -25,7 +25,7 @@ export interface Description<Input = unknown, Output = unknown> {
 export interface DescribedRoute extends Route, Description {}
 
 interface Row<Input, Output> extends Description<Input, Output> {
-  /** The route reads keys or the replies of peers, which a long script holds back. Always so for a POST. */
+  /** The route needs keys or peer replies, which are unavailable during a long script. Defaults to true for POST. */
   readonly needsData?: boolean
   readonly keysCommand?: string
   /** Calls `done` once. */

@@ -1,6 +1,6 @@
 /**
- * Page routes [Adapter]: serves the files of the web page as they lie in assets/. They are read at the first request. They hold no
- * data: the page gets that from the management routes and the REST API, with the token of its user.
+ * Serves the web page's static files from assets/, loading them on first request. They contain no data: the page
+ * fetches that from the management routes and the REST API with the user's token.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -9,7 +9,7 @@ import { problem } from '../item-port.ts'
 import { answerOf, type HttpAnswer, type Route } from '../route.ts'
 
 const INDEX = 'index.html'
-/** In the bundle, this code lies in src/process. */
+/** In the bundle, this code is located in src/process. */
 const ASSETS = import.meta.url.endsWith('.ts') ? './assets' : '../http/page/assets'
 
 const CONTENT_TYPES: Readonly<Record<string, string>> = {
@@ -19,7 +19,10 @@ const CONTENT_TYPES: Readonly<Record<string, string>> = {
   '.svg': 'image/svg+xml',
 }
 
-/** Without a Trusted Types policy, the browser refuses to parse any string as HTML, such as the name of a key. */
+/**
+ * Trusted Types are required and no policy is allowed, so the browser never parses a string, such as a key name, as
+ * HTML.
+ */
 const HEADERS = {
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; " +

@@ -1,10 +1,10 @@
 /**
- * HTTP connection [Machine]: the byte stream of one HTTP client. It serves one request at a time, and takes the next request only
- * when the kernel has taken the previous response.
+ * State machine of one HTTP/1.1 connection. It serves one request at a time, and reads the next only after the kernel
+ * has accepted the previous response.
  *
  *   new, idle -> head -> routing -> body -> serving -> idle, streaming or closing
  *
- * Timeouts count ticks, not wall time, so a node that was busy does not blame its clients for the delay.
+ * Timeouts count ticks rather than wall time, so a stall in the node does not time out its clients.
  */
 import { Buffer } from 'node:buffer'
 import { InputBuffer, type Outlet } from '../../../resp/index.ts'
@@ -27,11 +27,14 @@ import { areFieldLines, MALFORMED, type Origin, type RequestHead, readHead } fro
 
 /** Processes the requests of one connection. */
 export interface HttpConversation {
-  /** Returns the refusal, or the function that takes the body. While the decision is pending, the body is not read. */
+  /** Returns an error response or a handler for the body. The body is not read while the decision is pending. */
   route(head: HttpHead): Routed | Pending<Routed>
-  /** False: the credentials of the current request have been revoked, or no longer allow it. */
+  /** Returns false if the current request's credentials have been revoked or no longer permit it. */
   isStillAuthorized(): boolean
-  /** The client will send no more, or its room is needed, and its last request is not answered yet: that must not wait on. */
+  /**
+   * The current request must stop blocking: the client has half-closed, its credentials were revoked, or its memory is
+   * needed.
+   */
   onEnd(): void
   onClose(): void
 }
@@ -43,15 +46,15 @@ export interface HttpConnectionContext {
   readonly responses: Map<number, number>
   /** For the Date header. */
   date: string
-  /** The node is leaving: each connection ends after its next response. */
+  /** The node is leaving, so each connection closes after its next response. */
   isDraining: boolean
   bodiesBytes: number
   unreadBytes: number
-  /** `unreadBytes` is above its limit. */
+  /** Called when `unreadBytes` exceeds its limit. */
   onOutputFull(): void
-  /** A body lacks this many bytes of room. */
+  /** Called when a request body would exceed the shared budget by `bytes`. */
   onBodiesFull(bytes: number): void
-  /** Calls `send` once, with this answer or a compressed one. */
+  /** Calls `send` once with the response, possibly compressed. */
   compress(answer: HttpAnswer, head: HttpHead, send: Respond): void
   onError(error: unknown): void
   soon(run: () => void): void
@@ -68,7 +71,7 @@ const LINGER_MS = 2000
 const [CR, LF, LETTER_A, LETTER_Z] = [13, 10, 65, 90]
 
 export class HttpConnection {
-  /** Output that the kernel has not taken yet. */
+  /** Output that the kernel has not accepted yet. */
   unreadBytes = 0
   readonly #context: HttpConnectionContext
   readonly #outlet: Outlet
@@ -80,12 +83,12 @@ export class HttpConnection {
   #unreadMs = 0
   #outletBytes = 0
   #head: RequestHead | undefined
-  /** A decision that was pending, until `#advance` takes it. */
+  /** An asynchronous routing result, held until `#advance` consumes it. */
   #routed: Routed | undefined
   #upload: { readonly body: RequestBody; readonly handler: Handler } | undefined
   /** The share of this connection in `bodiesBytes`. */
   #bodyBytes = 0
-  /** Events wait for the end of the round, or for the client, and then leave in one write. */
+  /** Events buffered until the event loop iteration ends or the socket drains, then sent in one write. */
   #events = ''
   #onStreamEnd: (() => void) | undefined
   #isPaused = false
@@ -107,12 +110,12 @@ export class HttpConnection {
     return this.#step === 'serving'
   }
 
-  /** The room that `endWait` would free. */
+  /** The body bytes that `abortBlockedRequest` would free. */
   get waitingBodyBytes(): number {
     return this.isServing && this.#stepMs > this.#context.limits.servingMs ? this.#bodyBytes : 0
   }
 
-  /** A request that is blocked gets an error now. */
+  /** Fails the current request if it is blocked. */
   endWait(): void {
     this.#conversation.onEnd()
   }
@@ -168,14 +171,14 @@ export class HttpConnection {
       this.destroy()
   }
 
-  /** The port closes. A request under way still gets its response. */
+  /** Called when the listener closes. An in-flight request still gets its response. */
   onShutdown(): void {
     if (this.#step === 'routing' || this.#step === 'body' || this.#step === 'serving') return
     if (this.unreadBytes === 0) this.destroy()
     else this.#close()
   }
 
-  /** The socket is closed. This is the last input. */
+  /** Called when the socket has closed. No further events follow. */
   onClosed(): void {
     this.destroy()
     this.#conversation.onClose()
@@ -219,7 +222,7 @@ export class HttpConnection {
     else this.#outlet.resumeReading()
   }
 
-  /** The client has closed its side. Its complete requests are still answered. */
+  /** Handles a half-close by the client. Fully received requests still get responses. */
   #finish(hasAdvanced: boolean): void {
     if (this.#step === 'routing') return
     if (this.#step === 'serving') this.#conversation.onEnd()
@@ -236,7 +239,7 @@ export class HttpConnection {
     while (input.start < end && (bytes[input.start] === CR || bytes[input.start] === LF)) input.start++
     const { start } = input
     if (start === end) return
-    // A Redis client or a TLS client would never end its head.
+    // Fail early for Redis and TLS clients, which would never complete a request head.
     if (bytes[start]! < LETTER_A || bytes[start]! > LETTER_Z) return this.#refuse(MALFORMED)
     const found = bytes.indexOf(HEAD_END, start)
     const isComplete = found !== -1 && found + HEAD_END.length <= end
@@ -399,7 +402,7 @@ class RequestBody {
   step: BodyStep
   readonly #writer = new ByteWriter()
   readonly #isChunked: boolean
-  /** Missing bytes of the current chunk, or of the whole body. */
+  /** Bytes remaining in the current chunk, or in the whole body. */
   #missing: number
 
   constructor(length: RequestHead['bodyLength']) {
@@ -428,7 +431,7 @@ class RequestBody {
     if (this.#missing === 0) this.step = this.#isChunked ? 'data-end' : 'complete'
   }
 
-  /** False: there is no complete line. */
+  /** Returns false if there is no complete line. */
   #readLine(input: InputBuffer): boolean {
     const bytes = input.bytes.subarray(input.start, Math.min(input.end, input.start + LINE_BYTES_MAX))
     const length = bytes.indexOf(LINE_FEED) + 1
@@ -451,7 +454,7 @@ class RequestBody {
   }
 }
 
-// The bytes of an HTTP/1.1 response (RFC 9112 4), and the text of a server-sent event.
+// Serialization of HTTP/1.1 responses (RFC 9112 4) and server-sent events.
 
 /** Clients ignore the reason phrase, and it may be empty. */
 const REASONS: Readonly<Record<number, string>> = {

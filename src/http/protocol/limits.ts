@@ -1,32 +1,32 @@
 /**
- * HTTP limits [Data]: the limits of the HTTP port, for one connection and for all connections together.
+ * Per-connection and aggregate limits of the HTTP port.
  */
 import type { ConnectionPlacesLimits } from '../../transport/connection-places.ts'
 
 export interface HttpLimits {
-  /** Connections that have not shown a valid token yet. `maxclients` limits the others. */
+  /** Limits on unauthenticated connections. `maxclients` limits the others. */
   readonly connections: ConnectionPlacesLimits
   /** Time from the start of a connection to its first byte. */
   readonly firstByteMs: number
   readonly headBytesMax: number
   readonly headMs: number
   readonly bodyMs: number
-  /** Between two requests. Longer than the 60 s of common load balancers, so that the balancer closes first. */
+  /** Keep-alive timeout. Longer than the 60 s of common load balancers, so that the balancer closes first. */
   readonly idleMs: number
   /** A client that reads no output for this long is disconnected. */
   readonly unreadMs: number
-  /** A silent event stream gets a comment this often, so that proxies keep it open. */
+  /** An idle event stream gets a comment this often, so that proxies keep it open. */
   readonly heartbeatMs: number
   readonly bodyBytesMax: number
-  /** Of all requests together, while they are read and served. */
+  /** Total size of all request bodies being read or served. */
   readonly bodiesBytesMax: number
-  /** A body up to this length is taken even above that. */
+  /** Bodies up to this size are exempt from `bodiesBytesMax`. */
   readonly smallBodyBytes: number
-  /** A request that has been served for longer than this is ended if another body needs its room. */
+  /** A request blocked for longer than this may be aborted to free memory for another body. */
   readonly servingMs: number
-  /** Replies of all REST requests that still wait for a further reply. */
+  /** Total size of the replies buffered by REST requests that are waiting for more. */
   readonly repliesBytesMax: number
-  /** A shorter response is not compressed: that would cost more time than it saves on the way. */
+  /** Smaller responses are not compressed, since that would take longer than it saves in transfer. */
   readonly compressedBytesMin: number
   /** Unread output of one event stream. */
   readonly streamBytesMax: number

@@ -1,6 +1,6 @@
 /**
- * MessagePack writer [Machine]: writes the body of a response as MessagePack, value by value. msgpackr is not used: it needs all
- * values as objects first, and writes whole numbers above 2^32, such as versions and times, as floats.
+ * A streaming MessagePack encoder for response bodies. msgpackr is not used because it needs all values as objects
+ * first, and encodes integers above 2^32, such as versions and timestamps, as floats.
  */
 import { Buffer } from 'node:buffer'
 import { ByteWriter } from '../../store/byte-writer.ts'
@@ -17,7 +17,7 @@ export class MessagePackWriter {
     return this.#out.bytes.subarray(0, this.#out.length)
   }
 
-  /** What JSON can hold, and bytes. As in JSON, a field that is undefined is left out. */
+  /** Writes any JSON value or byte array. As in JSON, undefined fields are omitted. */
   value(value: unknown): this {
     if (typeof value === 'string') this.text(value)
     else if (typeof value === 'number') this.number(value)
@@ -41,7 +41,7 @@ export class MessagePackWriter {
     else this.#unsigned(ARRAY16, count)
   }
 
-  /** `count` names must follow, each with its value. */
+  /** `count` key-value pairs must follow. */
   map(count: number): void {
     if (count < 16) this.#out.u8(FIXMAP | count)
     else this.#unsigned(MAP16, count)
@@ -76,7 +76,7 @@ export class MessagePackWriter {
       : out.bytes.writeDoubleBE(value, out.length)
   }
 
-  /** The marker of each form with 32 bits follows that of the form with 16 bits. */
+  /** The marker of each 32-bit form is that of the 16-bit form plus one. */
   #unsigned(marker16: number, value: number): void {
     const out = this.#out
     const isShort = value < 2 ** 16

@@ -1,6 +1,6 @@
 /**
- * Negotiation [Rule]: reads from `accept` and `accept-encoding` which format and which compression a client wants (RFC 9110 12.5).
- * A client that accepts nothing that the node has gets plain JSON, as the RFC allows.
+ * Content negotiation through `accept` and `accept-encoding` (RFC 9110 12.5). A client that accepts none of the
+ * supported formats gets plain JSON, as the RFC allows.
  */
 import type { HttpHead } from '../route.ts'
 
@@ -21,7 +21,10 @@ function weightsOf(list: string): Map<string, number> {
   return weights
 }
 
-/** The media type under which the client has asked for MessagePack. Undefined: it gets JSON. A wildcard never means MessagePack. */
+/**
+ * Returns the MessagePack media type that the client requested, or undefined for JSON. A wildcard never selects
+ * MessagePack.
+ */
 export function messagePackTypeOf({ headers }: HttpHead): string | undefined {
   const accept = headers.get('accept')
   if (accept === undefined || !/msgpack/i.test(accept)) return undefined
@@ -30,7 +33,7 @@ export function messagePackTypeOf({ headers }: HttpHead): string | undefined {
   return MESSAGE_PACK_TYPES.find((type) => weights.get(type)! > 0 && weights.get(type)! >= json)
 }
 
-/** Of two with the same weight br wins: it takes as long as gzip, and its result is shorter for long bodies. */
+/** Prefers br on a tie: it is as fast as gzip and compresses large bodies better. */
 export function codingOf({ headers }: HttpHead): Coding | undefined {
   const weights = weightsOf(headers.get('accept-encoding') ?? '')
   const weightOf = (name: string): number => weights.get(name) ?? weights.get('*') ?? 0

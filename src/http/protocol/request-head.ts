@@ -1,8 +1,9 @@
 /**
- * Request head [Rule]: parses the request line and the headers of HTTP/1.1 (RFC 9112). It refuses every form that a proxy could
- * read in another way: bare line feeds, folded lines, spaces before a colon, and two lengths (request smuggling, RFC 9112 11.2).
+ * Parses the HTTP/1.1 request line and headers (RFC 9112). To prevent request smuggling (RFC 9112 11.2), it refuses
+ * anything that a proxy could interpret differently: bare line feeds, folded lines, spaces before a colon, and multiple
+ * length headers.
  *
- * node:http is not used, because with an empty handler it already costs more than three GETs over RESP.
+ * node:http is not used, because even with an empty handler it costs more than three GETs over RESP.
  */
 import { badRequest, type Problem, problem } from '../item-port.ts'
 import type { HttpHead } from '../route.ts'
@@ -21,14 +22,14 @@ const REQUEST_LINE =
 const FIELD_LINES = /(?:[\w!#$%&'*+.^`|~-]+:[\t -~\x80-\xff]*\r\n)*$/y
 export const MALFORMED = badRequest('malformed HTTP request: this port speaks HTTP/1.1')
 const UNKNOWN_CODING = problem(501, 'NOT_IMPLEMENTED', 'the only supported Transfer-Encoding is chunked')
-/** A few compressed kilobytes can hold gigabytes. */
+/** Prevents decompression bombs: a few kilobytes can expand to gigabytes. */
 const COMPRESSED = problem(
   415,
   'UNSUPPORTED_MEDIA_TYPE',
   'send the body uncompressed, without Content-Encoding',
 )
 
-/** `text`: all lines of the head with their line ends, without the empty line. */
+/** `text` is the head with its line endings, excluding the final empty line. */
 export function readHead(text: string, origin: Origin): RequestHead | Problem {
   const line = REQUEST_LINE.exec(text)
   if (line === null || !areFieldLines(text, line[0].length)) return MALFORMED

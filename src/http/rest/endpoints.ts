@@ -1,6 +1,6 @@
 /**
- * REST endpoints [Table]: the four forms of a request of Upstash's REST API: how each is read into commands, and how the replies
- * become JSON.
+ * The four request forms of the Upstash REST API: how each is parsed into commands, and how its replies map to the
+ * response.
  */
 import { Buffer } from 'node:buffer'
 import { TOKEN_PARAMETER } from '../http-admission.ts'
@@ -12,13 +12,16 @@ import type { JsonReplies } from './json-replies.ts'
 export interface Endpoint {
   /** Fills the batch. Returns an error if no command may run. */
   read(batch: CommandBatch, requester: Requester, body: Buffer, head: HttpHead): string | undefined
-  /** Moves on to the replies that the client gets. True: the request has failed as a whole, and the next reply says why. */
+  /**
+   * Skips to the replies meant for the client. Returns true if the whole request failed; the next reply is then the
+   * error.
+   */
   hasFailed(replies: JsonReplies, count: number): boolean
   readonly isList: boolean
   readonly hasResp2: boolean
 }
 
-/** With this header all strings of a JSON body are base64, so that they can have any bytes. */
+/** With this header, all strings in a JSON body are base64, which allows binary arguments. */
 export const ARGUMENT_ENCODING = 'argument-encoding'
 export const BAD_ESCAPE = 'ERR malformed percent-encoding in the path or the query'
 
@@ -29,12 +32,12 @@ const [QUOTE, COMMA, OPEN, BACKSLASH, CLOSE, OPEN_OBJECT] = [34, 44, 91, 92, 93,
 const LITERAL = /^(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false)$/
 
 /**
- * Reads `["SET","k",1]`, or an array of such commands, into a batch.
+ * Parses `["SET","k",1]`, or an array of such commands, into a batch.
  *
- * JSON.parse is used only for strings with escapes. For the whole body it would round integers above 2^53, and it has no limit for
- * the number of objects that it builds.
+ * JSON.parse is used only for individual strings. On the whole body it would round integers above 2^53 and allocate an
+ * unbounded number of objects.
  *
- * The methods return an error reply, or undefined if they have read their part.
+ * Methods return an error reply, or undefined on success.
  */
 class JsonCommands {
   readonly #bytes: Buffer
@@ -101,7 +104,7 @@ class JsonCommands {
     return undefined
   }
 
-  /** A number or a boolean becomes its own text. */
+  /** Numbers and booleans are passed through as written. */
   #literal(): string | undefined {
     const bytes = this.#bytes
     const start = this.#at
@@ -202,12 +205,12 @@ function readPath(
   return undefined
 }
 
-/** One slash at the end is ignored. */
+/** A trailing slash is ignored. */
 export function pathWords(path: string): string[] | undefined {
   return decoded(path.slice(1, path.endsWith('/') ? -1 : undefined).split('/'))
 }
 
-/** A name without a value is one word: `?NX` and `?NX=` both add NX. */
+/** A name without a value is a single argument: `?NX` and `?NX=` both add NX. */
 function queryWords(query: string): string[] | undefined {
   if (query === '') return []
   const pairs = query

@@ -1,6 +1,6 @@
 /**
- * Event streams [Rule]: SUBSCRIBE, PSUBSCRIBE and MONITOR as server-sent events, in the format of Upstash: one line for each message,
- * with commas between its parts.
+ * Serves SUBSCRIBE, PSUBSCRIBE and MONITOR as server-sent events in the Upstash format: one line of comma-separated
+ * parts per message.
  */
 
 import { Buffer } from 'node:buffer'
@@ -16,7 +16,10 @@ export const STREAM_PATH = /^\/(?:p?subscribe|monitor)(?:\/|$)/i
 const MESSAGE_BYTES_MAX = 16 * 2 ** 20
 const LINE_BREAK = /[\r\n]/g
 
-/** The error reply, or undefined. A pattern and MONITOR show names that the client does not know, as KEYS does. */
+/**
+ * Returns an error reply, or undefined if allowed. PSUBSCRIBE and MONITOR need write access because, like KEYS, they
+ * reveal names.
+ */
 export function refusesStream(words: readonly string[], requester: Requester): string | undefined {
   const name = words[0]!.toLowerCase()
   if ((name === 'monitor') !== (words.length === 1))
@@ -62,7 +65,10 @@ function lineOf(reply: unknown): string {
   return reply === 'OK' ? '"OK"' : String(reply)
 }
 
-/** The SDK takes each line for a message, and parses a payload as JSON if it can. So both forms give it the original value. */
+/**
+ * The Upstash SDK treats each line as a message and parses payloads as JSON if possible, so both forms decode to the
+ * original value.
+ */
 function oneLine(text: string): string {
   if (text.search(LINE_BREAK) === -1) return text
   return jsonOf(Buffer.from(text)) === undefined ? JSON.stringify(text) : text.replace(LINE_BREAK, ' ')

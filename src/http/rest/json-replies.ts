@@ -1,26 +1,27 @@
 /**
- * JSON replies [Machine]: turns RESP2 replies into the JSON of Upstash: `{"result":...}` or `{"error":"..."}`. It makes no values
- * in between, so integers keep all their 64 bits.
+ * Converts RESP2 replies to Upstash JSON: `{"result":...}` or `{"error":"..."}`. No intermediate values are built, so
+ * integers keep all 64 bits.
  *
- * Escapes make a binary value up to six times as long, and a full heap ends the process. So long text leaves the heap in pieces.
+ * Escaping can make a binary value six times as long, and heap exhaustion kills the process, so long output is moved
+ * off-heap in chunks.
  */
 import { Buffer } from 'node:buffer'
 import { ARRAY, BULK, ERROR, INTEGER, lengthOf, lineEndOf } from './reply-collector.ts'
 
 export const JSON_BYTES_MAX = 64 * 2 ** 20
-/** A multiple of three, so that base64 needs no padding between two pieces. */
+/** A multiple of three, so that base64 needs no padding between chunks. */
 export const PIECE_BYTES = 3 * 2 ** 14
 
 const [LETTER_K, LETTER_O] = [75, 79]
 
-/** Undefined: the JSON would be longer than `JSON_BYTES_MAX`. */
+/** Undefined if the JSON would exceed `JSON_BYTES_MAX`. */
 type Body = string | Buffer | undefined
 
 export class JsonReplies {
   readonly #bytes: Buffer
   readonly #isBase64: boolean
   #at = 0
-  /** The JSON so far: the pieces, then the text. */
+  /** The output so far is `#chunks` followed by `#text`. */
   readonly #pieces: Buffer[] = []
   #piecesBytes = 0
   #text = ''
@@ -71,7 +72,7 @@ export class JsonReplies {
     if (!isError) this.#add('}')
   }
 
-  /** Without recursion, because a script can nest its reply deeper than the stack allows. */
+  /** Iterative, because a script can nest its reply deeper than the stack allows. */
   #elements(count: number): void {
     const missing = [count]
     while (missing.length > 0 && this.#hasRoom) {
@@ -98,7 +99,7 @@ export class JsonReplies {
       this.#string(start, end, false)
       this.#add('}')
     } else if (marker !== BULK && marker !== ARRAY) {
-      // The SDK takes a plain OK only at the top of a result. Inside an array it would decode OK as base64.
+      // The Upstash SDK accepts a plain OK only at the top level. Inside an array it would decode OK as base64.
       const isOk = isTop && end - start === 2 && bytes[start] === LETTER_O && bytes[start + 1] === LETTER_K
       if (isOk) this.#add('"OK"')
       else this.#string(start, end, this.#isBase64)

@@ -1,6 +1,6 @@
 /**
- * MessagePack replies [Rule]: turns RESP2 replies into MessagePack, in the shapes that json-replies.ts gives them. Keys and values
- * are always `bin`, so their type does not depend on their bytes. Status replies and errors are `str`.
+ * Converts RESP2 replies to MessagePack, with the same structure as json-replies.ts. Keys and values are always `bin`,
+ * so their type does not depend on their content. Status replies and errors are `str`.
  */
 import type { Buffer } from 'node:buffer'
 import { MessagePackWriter } from '../protocol/message-pack.ts'
@@ -19,7 +19,7 @@ export function packReplies(replies: Buffer, isList: boolean): Buffer {
   return writer.bytes
 }
 
-/** Returns where the reply ends. Without recursion, because a script can nest its reply deeper than the stack allows. */
+/** Returns the end offset of the reply. Iterative, because a script can nest its reply deeper than the stack allows. */
 function packReply(bytes: Buffer, first: number, writer?: MessagePackWriter): number {
   if (bytes[first] !== ERROR) {
     writer?.map(1)

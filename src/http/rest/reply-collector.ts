@@ -1,6 +1,6 @@
 /**
- * Reply collector [Machine]: collects the RESP2 replies to the commands of one REST request. They may arrive in pieces of any size.
- * Each line is scanned once, and replies that arrive in one piece are not copied.
+ * Collects the RESP2 replies of one REST request from chunks of any size. Each line is scanned once, and replies that
+ * arrive in a single chunk are not copied.
  */
 import type { Buffer } from 'node:buffer'
 import { InputBuffer } from '../../../resp/index.ts'
@@ -10,7 +10,7 @@ const [CR, MINUS, ZERO] = [13, 45, 48]
 
 export class ReplyCollector {
   readonly #input = new InputBuffer()
-  /** Values that have not begun yet, including the elements of open arrays. */
+  /** Number of values still expected, including the elements of open arrays. */
   #missing: number
   /** Where the next value begins; beyond the input while a string is incomplete. */
   #at = 0
@@ -23,7 +23,7 @@ export class ReplyCollector {
     return this.#input.end
   }
 
-  /** Returns all replies if `piece` was the last piece. They are valid as long as `piece` is. */
+  /** Returns all replies if `chunk` completes them. The result is valid only as long as `chunk` is. */
   add(piece: Buffer): Buffer | undefined {
     const input = this.#input
     input.append(piece, 0)
@@ -52,7 +52,7 @@ export function lineEndOf(bytes: Buffer, start: number, end: number): number {
   return at
 }
 
-/** -1 for a null. */
+/** Parses a RESP length. Returns -1 for null. */
 export function lengthOf(bytes: Buffer, start: number, end: number): number {
   if (bytes[start] === MINUS) return -1
   let length = 0

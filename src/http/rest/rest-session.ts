@@ -1,9 +1,9 @@
 /**
- * REST session [Machine]: serves the REST API of Upstash on one HTTP connection. The commands run on a RESP connection inside this
- * process, which lives as long as the HTTP connection.
+ * Serves the Upstash REST API on one HTTP connection. Commands run on an in-process RESP connection with the same
+ * lifetime.
  *
- * Read-your-writes comes from reads at QUORUM. The sync token cannot give it, because @upstash/redis up to 1.38 sends the token
- * one request late. So no read waits for the token (`syncTokenOf`).
+ * Read-your-writes is provided by reading at QUORUM. The sync token cannot provide it, because @upstash/redis up to
+ * 1.38 sends the token one request late, so reads never wait for it (`syncTokenOf`).
  */
 import { Buffer } from 'node:buffer'
 import { type Ends, replyEnd } from '../../../resp/index.ts'
@@ -31,7 +31,7 @@ import { ReplyCollector } from './reply-collector.ts'
 
 export const REST_METHODS: readonly string[] = ['GET', 'HEAD', 'POST', 'PUT']
 const SYNC_TOKEN = 'upstash-sync-token'
-/** On every response: the SDK forgets its token when a response has none. */
+/** Sent with every response, because the Upstash SDK discards its token when a response has none. */
 export const REST_HEADERS = { [SYNC_TOKEN]: '0' }
 export const REPLIES_BYTES_MAX = SHORT_REPLY_BYTES_MAX
 
@@ -83,7 +83,7 @@ export class RestSession implements ReplyListener, ReplyHolder {
       if (!users.may(requester.user, 'select'))
         return failure("NOPERM this user has no permissions to run the 'select' command")
     }
-    // Without MULTI the commands would run one by one.
+    // If MULTI were denied, the commands would run non-atomically.
     if (
       head.path === '/multi-exec' &&
       !(users.may(requester.user, 'multi') && users.may(requester.user, 'exec'))
@@ -98,7 +98,7 @@ export class RestSession implements ReplyListener, ReplyHolder {
     }
   }
 
-  /** The client has closed its side. A blocked command must not take an element that nobody reads. */
+  /** Called when the client half-closes. A blocked command must not pop an element that will never be delivered. */
   end(): void {
     this.#connection?.end()
   }
@@ -130,7 +130,7 @@ export class RestSession implements ReplyListener, ReplyHolder {
     this.#abort(TOO_MUCH_HELD)
   }
 
-  /** The client gets a response, because the SDK repeats a request whose connection broke. */
+  /** Always sends a response, because the Upstash SDK retries a request whose connection broke. */
   #abort(error: string): void {
     const running = this.#running
     this.close()
@@ -196,8 +196,8 @@ function requestOf(head: HttpHead, requester: Requester): RestRequest | string {
 }
 
 /**
- * Programs pass the token from one client to another, and see by it that a write has happened. So it rises with each write, and a read
- * returns the one it was given. No read has to wait for it: at QUORUM it sees every confirmed write.
+ * Applications pass the token between clients and use it to detect writes, so it increases with each write, and a read
+ * echoes it. Reads need not wait for it: at QUORUM they see every acknowledged write.
  */
 function syncTokenOf({ headers }: HttpHead, mayWrite: boolean, nowMs: number): string {
   const given = headers.get(SYNC_TOKEN) ?? ''
@@ -254,8 +254,8 @@ interface ReplyHolder {
 }
 
 /**
- * Counts the replies that REST requests hold until their last reply arrives. Before a blocking command that may be for ever.
- * Above the limit the request that holds the most is ended, so that small requests notice nothing.
+ * Tracks the reply bytes that REST requests buffer until their last reply arrives, which a blocking command can delay
+ * indefinitely. Above the limit, the largest request is aborted, so small ones are unaffected.
  */
 export class HeldReplies {
   readonly #bytesMax: number
@@ -266,13 +266,13 @@ export class HeldReplies {
     this.#bytesMax = bytesMax
   }
 
-  /** `bytes`: all that the holder has now. */
+  /** `bytes` is the holder's new total. */
   hold(holder: ReplyHolder, bytes: number): void {
     this.release(holder)
     this.#bytesOf.set(holder, bytes)
     this.#bytes += bytes
     if (this.#bytes <= this.#bytesMax) return
-    // The largest has at least as many bytes as were just added.
+    // Aborting one is enough: the largest holds at least as many bytes as were just added.
     const [largest] = [...this.#bytesOf].reduce((a, b) => (b[1] > a[1] ? b : a))
     this.release(largest)
     largest.onTooMuchHeld()

@@ -1,6 +1,6 @@
 /**
- * Compile [Rule]: turns Lua source into a function: lexer -> parser -> generator -> V8. The generated code gets the runtime as
- * parameters, and names nothing else of JavaScript.
+ * Compiles Lua source to a JavaScript function: lexer -> parser -> generator -> V8. The generated code receives the
+ * runtime as parameters and references no JavaScript globals.
  */
 import { callee, resumableCall, resumableFunction, tailCall } from '../runtime/calls.ts'
 import { getGlobal, globals, setGlobal } from '../runtime/globals.ts'
@@ -88,7 +88,7 @@ export function generate(
   return { ...extractSites(`"use strict";${declarations}return(${main})`), constants }
 }
 
-/** The main function of the chunk, or the text of the error. */
+/** Returns the chunk's main function, or an error message. */
 export function compile(
   source: string,
   chunkName: string,

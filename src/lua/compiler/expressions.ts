@@ -1,6 +1,6 @@
 /**
- * Expressions [Machine]: generates JavaScript for Lua expressions. The generated text holds only names that the generator made
- * (`v7` variable, `t0` temporary, `k2` constant, and the runtime functions), numbers, and strings escaped as JSON.
+ * Generates JavaScript for Lua expressions. The output contains only generated names (`v7` variable, `t0` temporary,
+ * `k2` constant), runtime functions, numbers and JSON-escaped strings.
  */
 import { Table, type Value } from '../runtime/values.ts'
 import { NAME_LENGTH_MAX, nameOf, site } from './sites.ts'
@@ -14,7 +14,7 @@ export interface GeneratorOptions {
   readonly isResumable: boolean
 }
 
-/** By operator: its metamethod, and the runtime function for two numbers if JavaScript's operator differs. */
+/** Maps each operator to its metamethod and, where JavaScript's semantics differ, its runtime function. */
 const ARITHMETIC = new Map<string, readonly [event: string, runtime?: string]>([
   ['+', ['__add']],
   ['-', ['__sub']],
@@ -27,12 +27,12 @@ const COMPARISONS = new Set(['<', '>', '<=', '>=', '==', '~='])
 /** Longer strings are passed as constants: escaping can make them six times as long. */
 const INLINE_LENGTH_MAX = 256
 
-/** True if the code can be repeated: evaluating it does nothing. */
+/** Whether the expression has no side effects, so its code can be duplicated. */
 function isSimple({ kind }: Expression): boolean {
   return kind === 'literal' || kind === 'local' || kind === 'upvalue'
 }
 
-/** The local variable that this expression is, if a call can change it. */
+/** Returns the variable if the expression is a local that a call could modify. */
 export function volatileLocalOf(node: Expression): Variable | undefined {
   if (node.kind === 'parentheses') return volatileLocalOf(node.inner)
   return node.kind === 'local' && node.variable.isVolatile ? node.variable : undefined
@@ -43,13 +43,13 @@ function isShortLiteral(node: Expression): boolean {
 }
 
 export class Expressions {
-  /** Values that generated code names, by their number. */
+  /** The constant pool, mapping each value to its index. */
   readonly constants = new Map<Value, number>()
-  /** Variables that always hold a number, and expressions generated so far that always give one. */
+  /** Variables, and expressions generated so far, that are known to be numbers. */
   readonly numbers = new Set<Variable | Expression>()
   /** Variables that always hold the same function. */
   readonly functions = new Map<Variable, FunctionNode>()
-  /** Temporaries of the present function: in use, and the most that were. */
+  /** The current and peak number of temporaries in the function being generated. */
   temporaries = { count: 0, countMax: 0 }
   readonly #options: GeneratorOptions
   readonly #function: (node: FunctionNode) => string
@@ -59,21 +59,21 @@ export class Expressions {
     this.#function = generateFunction
   }
 
-  /** It is in use until the enclosing expression or statement has been generated. */
+  /** Allocates a temporary, live until the enclosing expression or statement has been generated. */
   temporary(): string {
     const { temporaries } = this
     temporaries.countMax = Math.max(temporaries.countMax, temporaries.count + 1)
     return `t${temporaries.count++}`
   }
 
-  /** Ask after the node was generated. */
+  /** Valid only after code for the node has been generated. */
   isNumber(node: Expression): boolean {
     if (node.kind === 'literal') return typeof node.value === 'number'
     if (node.kind === 'parentheses') return this.isNumber(node.inner)
     return this.numbers.has(node.kind === 'local' || node.kind === 'upvalue' ? node.variable : node)
   }
 
-  /** Exactly one value. */
+  /** Generates an expression that yields exactly one value. */
   value(node: Expression): string {
     if (node.kind === 'local' || node.kind === 'upvalue') return `v${node.variable.id}`
     if (node.kind === 'literal') return this.#literal(node.value)
@@ -83,7 +83,7 @@ export class Expressions {
     return code
   }
 
-  /** The code of an operation. As in Lua, a local variable is read after the other operands were evaluated. */
+  /** Generates an operation. As in Lua, a local variable is read after the other operands have been evaluated. */
   operation(operands: readonly Expression[], apply: (codes: string[]) => string): string {
     if (!operands.some(volatileLocalOf)) return apply(operands.map((node) => this.value(node)))
     const { count } = this.temporaries
@@ -98,7 +98,7 @@ export class Expressions {
     return `(${prelude}${apply(codes)})`
   }
 
-  /** The items of an argument list or array: the last expression gives all its values. */
+  /** Generates an argument list or array items. The last expression expands to all its values. */
   list(nodes: readonly Expression[]): string {
     return nodes
       .map((node, i) =>
@@ -112,7 +112,7 @@ export class Expressions {
     return `all(${node.kind === 'call' ? this.call(node) : 'rest'})`
   }
 
-  /** A JavaScript boolean. */
+  /** Generates a JavaScript boolean expression. */
   condition(node: Expression): string {
     if (node.kind === 'parentheses') return this.condition(node.inner)
     if (node.kind === 'binary' && (node.operator === 'and' || node.operator === 'or')) {
@@ -127,7 +127,7 @@ export class Expressions {
     return isSimple(node) ? `(${code}!==void 0&&${code}!==false)` : `isTrue(${code})`
   }
 
-  /** The results of a call: one value, or an array. */
+  /** Generates a call, which evaluates to a single value or an array of results. */
   call({ args, line, method, target }: CallNode, isTailCall = false): string {
     let called = this.value(target)
     let self = ''
@@ -194,7 +194,7 @@ export class Expressions {
     return `k${this.constants.get(value)}`
   }
 
-  /** The value of a global such as `tonumber`, or of a member of a library such as `redis.call`. */
+  /** Resolves a global such as `tonumber`, or a library member such as `redis.call`, at compile time. */
   #fixedValue(node: Expression): Value {
     if (node.kind === 'global')
       return node.name === '_G' || isRunGlobal(node.name)
@@ -241,7 +241,10 @@ export class Expressions {
     })
   }
 
-  /** Arithmetic and order: inline for two numbers. As in Lua, a local variable is read after the other operand was evaluated. */
+  /**
+   * Generates arithmetic and ordering comparisons, with an inline fast path for numbers. As in Lua, a local variable is
+   * read after the other operand has been evaluated.
+   */
   #numeric(node: BinaryNode, leftCode: string): string {
     const { left, line, operator, right } = node
     const isReadLate = isSimple(left) ? left.kind !== 'upvalue' || isSimple(right) : volatileLocalOf(left)

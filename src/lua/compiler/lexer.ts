@@ -1,6 +1,5 @@
 /**
- * Lexer [Machine]: reads the tokens of Lua 5.1, one at a time. A token is its own text, or `<name>`, `<number>`, `<string>`,
- * `<eof>`.
+ * The Lua 5.1 lexer. A token is represented by its own text, or by `<name>`, `<number>`, `<string>` or `<eof>`.
  */
 import { parseNumber } from '../runtime/numbers.ts'
 import { untilZero } from '../runtime/strings.ts'
@@ -39,7 +38,10 @@ const [LF, CR, SPACE, QUOTE, APOSTROPHE, MINUS, DOT, LEFT_BRACKET, BACKSLASH] = 
 
 const isDigit = (code: number): boolean => code >= 48 && code <= 57
 
-/** Strings with escapes are collected here. A lazy join for each character would take 32 times the memory. */
+/**
+ * Scratch buffer for strings with escapes. Appending character by character would build a V8 rope that takes 32 times
+ * the memory.
+ */
 const piece = Buffer.alloc(4096)
 
 export class Lexer {
@@ -47,13 +49,13 @@ export class Lexer {
   /** The text of a name or number, or the value of a string. */
   text = ''
   line = 1
-  /** The line of the token before. Lua gives an operation this line. */
+  /** The line of the previous token, to which Lua attributes an operation. */
   lastLine = 1
   count = 0
   readonly #source: string
   #at = 0
   #pieceLength = 0
-  /** How the last string began. */
+  /** The opening delimiter of the last string. */
   #opening = ''
 
   constructor(source: string) {
@@ -66,7 +68,7 @@ export class Lexer {
     this.token = this.#read()
   }
 
-  /** The token after the present one. */
+  /** Returns the next token without consuming it. */
   peek(): string {
     const { line, text } = this
     const at = this.#at

@@ -1,5 +1,5 @@
 /**
- * Parser [Machine]: recursive descent over the grammar of Lua 5.1 (manual, section 8). Throws a CompileError with Lua's own text.
+ * A recursive descent parser for Lua 5.1 (manual, section 8). Throws a CompileError with the same message as Lua.
  */
 import { parseNumber } from '../runtime/numbers.ts'
 import { Lexer } from './lexer.ts'
@@ -18,10 +18,10 @@ import {
 
 export const TOO_DEEP = 'chunk has too many syntax levels'
 const LEVELS_MAX = 200
-/** Lua keeps a list of values in registers, and has this many. */
+/** Lua's register limit, which bounds the length of an expression list. */
 const LIST_LENGTH_MAX = 250
 
-/** Lowest precedence first. The empty row is that of the unary operators. */
+/** Lowest precedence first. The empty row stands for the unary operators. */
 const OPERATORS = [
   ['or'],
   ['and'],
@@ -183,7 +183,7 @@ class Parser {
     return body
   }
 
-  /** The condition sees the variables of the body. */
+  /** The body's locals are in scope in the condition. */
   #repeat(line: number): Statement {
     const scope = this.#scope
     const [startSize, visibleCount] = [this.#size, scope.locals.length]
@@ -386,7 +386,6 @@ class Scope {
     this.#ids = parent === undefined ? { next: 0 } : parent.#ids
   }
 
-  /** Makes a new variable visible. */
   declare(name: string): Variable {
     const variable = {
       name,

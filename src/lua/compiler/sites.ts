@@ -1,15 +1,15 @@
 /**
- * Sites [Rule]: marks the operations that can fail in generated code, each with its Lua line and the names of its operands. At
- * the end, each mark becomes a line break and a row of the table that runtime/positions.ts reads.
+ * Source mapping for generated code. Each operation that can fail is marked with its Lua line and operand names. Each
+ * mark finally becomes a line break and an entry in the table that runtime/positions.ts reads.
  */
 import { untilZero } from '../runtime/strings.ts'
 import type { Expression } from './syntax-tree.ts'
 
-/** JSON escapes this character, so no text of a script can contain it. */
+/** JSON escapes this character, so script text cannot inject it into the generated code. */
 const MARK = '\x01'
 export const NAME_LENGTH_MAX = 256
 
-/** Put it directly before the name of the called function, or before the parenthesis if the function has no name. */
+/** Emit the mark directly before the callee's name, or before the parenthesis if it has no name. */
 export function site(line: number, first = '', second = ''): string {
   return `${MARK}[${line},"${first}","${second}"]${MARK}`
 }

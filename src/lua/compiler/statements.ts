@@ -1,6 +1,6 @@
 /**
- * Statements [Machine]: generates JavaScript for Lua functions and statements. Each function and each loop begins with a count
- * for runtime/limits.ts, weighted by its size: no Lua code runs for long without being counted.
+ * Generates JavaScript for Lua functions and statements. Every function and loop body starts by charging the meter
+ * (runtime/limits.ts) in proportion to its size, so no Lua code runs unmetered for long.
  */
 import { Expressions, type GeneratorOptions, volatileLocalOf } from './expressions.ts'
 import { nameOf, site } from './sites.ts'
@@ -8,7 +8,7 @@ import type { Block, Expression, ForNode, FunctionNode, Place, Statement, Variab
 import { hasManyValues } from './syntax-tree.ts'
 
 const TOKENS_PER_STEP = 8
-/** An upper bound for the stack of a call: a fixed part, and one machine word for each token. */
+/** Upper bound on a call's stack frame: a fixed part plus one machine word per token. */
 const [FRAME_BYTES, TOKEN_BYTES] = [256, 8]
 const FOR_ROLES = ['initial value', 'limit', 'step']
 
@@ -16,7 +16,7 @@ function operandsOf(place: Place): Expression[] {
   return place.kind === 'index' ? [place.target, place.key] : []
 }
 
-/** `codes`: the operands of the place, and then the value. */
+/** `codes` holds the operands of the lvalue, followed by the value. */
 function store(line: number, place: Place, codes: string[]): string {
   if (place.kind === 'global') return `${site(line)}setGlobal(${codes.join()})`
   if (place.kind === 'index') return `${site(line, nameOf(place.target))}assign(${codes.join()})`
@@ -51,7 +51,7 @@ export class Statements {
     const { temporaries } = this.expressions
     let code = ''
     for (const statement of statements) {
-      // No temporary lives from one statement to the next, not even into the body of a loop.
+      // Temporaries are never live across statements, not even into a loop body.
       temporaries.count = 0
       code += this.#statement(statement)
     }
@@ -104,7 +104,8 @@ export class Statements {
   }
 
   /**
-   * Code for at least `count` values, to be evaluated in order. Missing values are nil; those beyond `count` are to be dropped.
+   * Generates at least `count` values, to be evaluated in order. Missing values are nil, and the caller discards extra
+   * ones.
    */
   #adjusted(values: readonly Expression[], count: number): string[] {
     const { expressions } = this

@@ -1,4 +1,6 @@
-/** Syntax tree [Data]: a parsed chunk. Names are resolved: a local variable is one object, shared by all its uses. */
+/**
+ * AST of a parsed chunk. Names are resolved: all uses of a local variable share one object.
+ */
 
 export interface Variable {
   readonly name: string
@@ -18,7 +20,7 @@ export interface FunctionNode {
   readonly line: number
   readonly parameters: readonly Variable[]
   readonly usesVararg: boolean
-  /** Every way through the function returns exactly one value. */
+  /** Every path through the function returns exactly one value. */
   readonly hasOneResult: boolean
   /** The implicit `arg` of vararg functions. */
   readonly arg: Variable | undefined
@@ -66,7 +68,7 @@ export type Expression =
 
 export interface Block {
   readonly statements: readonly Statement[]
-  /** Tokens of the block and of its loop condition, without those of inner functions: a measure of one pass through it. */
+  /** Token count of the block and its loop condition, excluding inner functions. Estimates the cost of one execution. */
   readonly size: number
 }
 
@@ -79,7 +81,7 @@ export interface ForNode {
 }
 
 export interface Branch {
-  /** Undefined: the `else` branch. */
+  /** Undefined for the `else` branch. */
   readonly condition: Expression | undefined
   readonly body: Block
 }

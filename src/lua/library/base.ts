@@ -1,6 +1,5 @@
 /**
- * Base library [Table]: the global functions of Lua 5.1 that Redis keeps. Nothing here depends on chance, so a run can be
- * repeated.
+ * The Lua 5.1 base library, as exposed by Redis. All functions are deterministic, so a run can be replayed.
  */
 import { compile } from '../compiler/compile.ts'
 import { TOKENS_MAX } from '../compiler/lexer.ts'
@@ -36,18 +35,18 @@ import {
   type Value,
 } from '../runtime/values.ts'
 
-/** An upper bound for the memory of compiling, for each byte of source up to the limit of tokens. */
+/** Upper bound on compiler memory per source byte, up to the token limit. */
 const COMPILE_BYTES = 200
 const STEPS_PER_LEVEL = 50
 /** Lua passes the error of a handler to the same handler, until its C stack is full. */
 const HANDLER_CALLS_MAX = 200
 const CHUNK_NAME_LENGTH_MAX = 1024
-/** What `collectgarbage` returns for each option. V8 collects when it sees fit. */
+/** What `collectgarbage` returns for each option. None of them affects V8's collector. */
 const GARBAGE_OPTIONS = new Map<string, Value>(
   Object.entries({ stop: 0, restart: 0, collect: 0, step: true, setpause: 200, setstepmul: 200 }),
 )
 
-/** Objects are numbered in the order in which a run prints them. */
+/** Deterministic fake addresses: objects are numbered in the order in which a run prints them. */
 let addresses = { run: 0, count: 0, of: new WeakMap<object, number>() }
 
 function addressOf(object: object): string {
@@ -77,7 +76,7 @@ function tonumber(...args: Value[]): Value {
     if (Number.isNaN(digit)) return undefined
     if (value < 2n ** 64n) value = value * BigInt(base) + BigInt(digit)
   }
-  // As strtoul: the result has no sign and stops at 64 bits.
+  // Like strtoul, the result is unsigned and saturates at 64 bits.
   return value >= 2n ** 64n ? 2 ** 64 : Number(BigInt.asUintN(64, sign === '-' ? -value : value))
 }
 
@@ -90,8 +89,8 @@ function error(...args: Value[]): never {
 }
 
 /**
- * Redis turns an error table into its text here, as scripts from before Redis 7 expect. Its code has two side effects: any other
- * table is followed by its field `err`, and without arguments the value `true` is called.
+ * As in Redis, converts an error table to its message, which pre-7.0 scripts expect. Also reproduces two quirks: any
+ * other table is followed by its `err` field, and with no arguments the value `true` is called.
  */
 function pcall(...args: Value[]): Results {
   try {
@@ -184,7 +183,7 @@ function load(...args: Value[]): Results {
   return loadChunk(source.text(), name)
 }
 
-/** Counts only the large allocations of this run: the real size of the heap would differ when the run is repeated. */
+/** Counts only this run's large allocations, because the real heap size would differ on replay. */
 const kilobytes = (): number => 32 + meter.chargedBytes / 1024
 
 export const baseLibrary: Members = {

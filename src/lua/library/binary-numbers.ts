@@ -1,4 +1,6 @@
-/** Binary numbers [Rule]: integers and floats as big-endian bytes in a Lua string, for `struct` and `cmsgpack`. */
+/**
+ * Packs and unpacks integers and floats as big-endian bytes in Lua strings, for `struct` and `cmsgpack`.
+ */
 import { unsigned64 } from '../runtime/numbers.ts'
 
 const bytes = Buffer.alloc(8)
@@ -13,12 +15,12 @@ export function packInteger(x: number, size: number): string {
 export function packFloat(x: number, size: number): string {
   if (size === 4) view.setFloat32(0, x)
   else view.setFloat64(0, x)
-  // The sign that NaN has everywhere in this engine.
+  // NaN is always negative in this engine.
   if (Number.isNaN(x)) bytes[0] = 255
   return bytes.toString('latin1', 0, size)
 }
 
-/** Of more than eight bytes, the last eight count. */
+/** If `size` exceeds eight, only the last eight bytes are used. */
 export function unpackInteger(text: string, at: number, size: number, isSigned: boolean): number {
   const start = at + Math.max(0, size - 8)
   const fill = isSigned && size > 0 && text.charCodeAt(start) >= 128 ? 255 : 0

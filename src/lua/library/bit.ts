@@ -1,11 +1,13 @@
-/** Bit library [Table]: LuaBitOp, the operations on integers of 32 bits. All results have a sign. */
+/**
+ * The `bit` library (LuaBitOp): bitwise operations on 32-bit integers. All results are signed.
+ */
 import { libraryOf, numberAt } from '../runtime/arguments.ts'
 import type { LuaFunction, Value } from '../runtime/values.ts'
 
 const double = new Float64Array(1)
 const halves = new Int32Array(double.buffer)
 
-/** As LuaBitOp: after this addition the low half of the double is the rounded number. */
+/** LuaBitOp's trick: after this addition, the low 32 bits of the double hold the rounded number. */
 function bitsAt(args: Value[], i: number): number {
   double[0] = numberAt(args, i) + (2 ** 52 + 2 ** 51)
   return halves[0]!

@@ -1,6 +1,6 @@
 /**
- * JSON library [Table]: `cjson`: the encoder, the decoder and the settings. Settings last for one run. In Redis they last until
- * the server ends, but in a mesh the next script may run on another node.
+ * The `cjson` library: encoder, decoder and settings. Settings last for one run. In Redis they persist until restart,
+ * but in a mesh the next script may run on another node.
  */
 import { failArgument, intAt, libraryOf, optionAt, textAt } from '../runtime/arguments.ts'
 import { fail } from '../runtime/errors.ts'
@@ -108,7 +108,7 @@ function requireOne(args: Value[]): void {
   if (args.length !== 1) failArgument(0, 'expected 1 argument')
 }
 
-/** `isShared`: the global `cjson`, and not a copy that a script has made with `cjson.new`. */
+/** `isShared` is true for the global `cjson`, and false for instances from `cjson.new`. */
 function newLibrary(isShared: boolean): Table {
   let changed = { run: 0, settings: DEFAULTS }
   const current = (): Settings => (!isShared || changed.run === meter.run ? changed.settings : DEFAULTS)
@@ -169,25 +169,25 @@ const WORDS = [
   ['null', 'T_NULL', JSON_NULL],
 ] as const
 const NOT_JSON_NUMBER = /^(?:\+|-?(?:0[x\d]|inf|nan))/i
-/** A surrogate pair, or a code unit that is no surrogate. */
+/** A surrogate pair, or a non-surrogate code unit. */
 const UNICODE_ESCAPE =
   /^\\u(?:([dD][89abAB][\da-fA-F]{2})\\u([dD][c-fC-F][\da-fA-F]{2})|(?![dD][89a-fA-F])([\da-fA-F]{4}))/
 const PLAIN_TEXT = /[^"\\\0]*/y
 const PLAIN_INTEGER = /(?:0|[1-9]\d{0,14})(?![\w.])/y
 
 /**
- * `cjson.decode`. `JSON.parse` cannot serve: it has other error texts, knows no bytes, and cannot be interrupted. Tokens have the
- * names that cjson prints in its errors.
+ * Implements `cjson.decode`. `JSON.parse` is unsuitable: its error messages differ, it is not byte-oriented, and it
+ * cannot be interrupted. Token names match those in cjson's errors.
  */
 class JsonDecoder {
   readonly #text: string
   readonly #depthMax: number
   readonly #allowsInvalidNumbers: boolean
   #at = 0
-  /** The name of the present token, or the text of an error. */
+  /** The name of the current token, or an error message. */
   #token = ''
   #tokenStart = 0
-  /** Undefined: the token is no value by itself. */
+  /** The current token's value, or undefined if it is not a scalar. */
   #scalar: Value
 
   constructor(text: string, depthMax: number, allowsInvalidNumbers: boolean) {

@@ -1,6 +1,6 @@
 /**
- * MessagePack library [Table]: `cmsgpack`, as in Redis: without binary and extension types. It reads and writes Lua values
- * directly and counts steps, which msgpackr cannot do.
+ * The `cmsgpack` library. As in Redis, binary and extension types are unsupported. Unlike msgpackr, it works directly
+ * on Lua values and counts steps.
  */
 import { failArgument, intAt, libraryOf, STACK_VALUES_MAX, textAt } from '../runtime/arguments.ts'
 import { fail, raise } from '../runtime/errors.ts'
@@ -20,7 +20,7 @@ const [FLOAT_32, FLOAT_64, UINT_8, INT_8, STRING_8, ARRAY_16, MAP_16, FIX_NEGATI
 
 const tagged = (tag: number, bytes = ''): string => String.fromCharCode(tag) + bytes
 
-/** The shortest form of a family whose sizes double from tag to tag. */
+/** Picks the shortest encoding among consecutive tags, each twice the size of the previous one. */
 function shortest(firstTag: number, firstSize: number, x: number): string {
   const fits = x < 0 ? x >= -(2 ** (8 * firstSize - 1)) : x < 2 ** (8 * firstSize)
   return fits ? tagged(firstTag, packInteger(x, firstSize)) : shortest(firstTag + 1, firstSize * 2, x)
@@ -101,7 +101,7 @@ class Decoder {
     if (tag >= STRING_8) return this.#text.slice(this.#skip(this.#integer(1 << (tag - STRING_8))), this.at)
     if (tag < FLOAT_32 || tag > INT_8 + 3) fail('Bad data format in input.')
     const size = 1 << (tag & 3)
-    // Redis reads an unsigned integer of 64 bits as a signed one.
+    // Redis reads uint64 as signed.
     return tag >= UINT_8
       ? this.#integer(size, tag >= INT_8 || size === 8)
       : unpackFloat(this.#text, this.#skip(size), size)
@@ -124,7 +124,7 @@ class Decoder {
   }
 }
 
-/** The offset of the rest (-1: none), then the values. Without limit and offset: all values, and nothing else. */
+/** Returns the next offset (-1 at the end) followed by the values. With no limit and no offset, returns just the values. */
 function unpackFrom(args: Value[], limit: number, offset: number): Value[] {
   const text = textAt(args, 0)
   if (offset < 0 || limit < 0)

@@ -1,5 +1,6 @@
 /**
- * Coroutine library [Machine]: coroutines as JavaScript generators. Only chunks that name `coroutine` are compiled to generators.
+ * The `coroutine` library, built on JavaScript generators. Only chunks that mention `coroutine` are compiled to
+ * generators.
  */
 import { failArgument, libraryOf } from '../runtime/arguments.ts'
 import { caught, native, resumableCall, resumeFrames, yielding } from '../runtime/calls.ts'
@@ -31,7 +32,7 @@ function resume(coroutine: Coroutine, args: Value[]): Value[] {
     running = coroutine
     coroutine.status = 'running'
     yielding.isAllowed = true
-    // All frames of the coroutine come back to the stack at once.
+    // Resuming pushes all of the coroutine's frames back onto the stack, unmetered.
     meter.isStackUnknown = true
     coroutine.frames ??= resumableCall(coroutine.body, args)
     const { done, value } = resumeFrames(coroutine.frames, args)

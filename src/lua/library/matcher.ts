@@ -1,6 +1,6 @@
 /**
- * Matcher [Machine]: matches a Lua pattern against a string by backtracking. It counts steps, so a pattern that would take years
- * can be killed; JavaScript's regular expressions cannot.
+ * A backtracking matcher for Lua patterns. It counts steps, so a pathological pattern can be killed, unlike a
+ * JavaScript regular expression.
  */
 import { fail } from '../runtime/errors.ts'
 import { charge, step } from '../runtime/limits.ts'
@@ -8,7 +8,7 @@ import { byteAt, untilZero } from '../runtime/strings.ts'
 import type { Value } from '../runtime/values.ts'
 
 const NO_MATCH = -1
-/** In place of the end of a capture. */
+/** Sentinels for a capture's end offset. */
 const [UNFINISHED, POSITION] = [-1, -2]
 const CAPTURES_MAX = 32
 const CARET = 94
@@ -64,7 +64,7 @@ export class Matcher {
     return values
   }
 
-  /** Where the match of the items from `firstItem` on ends. */
+  /** Matches the items starting at `firstItem`. Returns the end offset, or NO_MATCH. */
   #match(from: number, firstItem: number): number {
     const text = this.#text
     const items = this.#items
@@ -123,7 +123,7 @@ export class Matcher {
     if (item.kind === 'malformed') fail(item.text)
     if (item.kind === 'end') return at === text.length ? at : NO_MATCH
     if (item.kind === 'balance') return balancedEnd(text, at, item.text)
-    // Lua takes the characters before and after the string for zeros.
+    // Lua treats the positions before and after the string as NUL characters.
     if (item.kind === 'frontier')
       return bitOf(item.members, text.charCodeAt(at - 1) || 0) === 0 &&
         bitOf(item.members, text.charCodeAt(at) || 0) === 1
@@ -143,7 +143,7 @@ function isMember(text: string, at: number, members: Uint8Array): boolean {
   return at < text.length && bitOf(members, byteAt(text, at)) === 1
 }
 
-/** The end of the characters that have this flag. */
+/** Skips the characters that are in the set (`flag` 1) or not in it (`flag` 0). */
 function skip(text: string, from: number, members: Uint8Array, flag: number): number {
   let at = from
   while (at < text.length && bitOf(members, byteAt(text, at)) === flag) if ((++at & 63) === 0) step(8)
@@ -206,7 +206,7 @@ const CACHED_LENGTH_MAX = 128
 const BYTES_PER_CHARACTER = 200
 
 const caches = { anchored: new Map<string, readonly Item[]>(), free: new Map<string, readonly Item[]>() }
-/** By `x` and `%x`: at most 512. */
+/** Keyed by `x` or `%x`, so there are at most 512 entries. */
 const singleClasses = new Map<string, Uint8Array>([['.', ANY]])
 
 /** 1 if the character is in the set, else 0. */
@@ -219,8 +219,8 @@ function addRange(members: Uint8Array, firstCode: number, lastCode = firstCode):
 }
 
 /**
- * Translates a Lua pattern (manual 5.4.1) into a list of items, in which each character class is a set of 256 bits. A malformed
- * part becomes an item too: Lua reports it only when a match gets that far. `isAnchored`: the first character is no item.
+ * Compiles a Lua pattern (manual 5.4.1) into a list of items, with each character class as a 256-bit set. A malformed
+ * part also becomes an item, because Lua reports it only when a match reaches it. `isAnchored` skips the leading `^`.
  */
 function itemsOf(pattern: string, isAnchored: boolean): readonly Item[] {
   const cache = isAnchored ? caches.anchored : caches.free
@@ -231,7 +231,7 @@ function itemsOf(pattern: string, isAnchored: boolean): readonly Item[] {
   const text = untilZero(pattern)
   for (let at = isAnchored ? 1 : 0; at < text.length; step(8)) at = readItem(text, at, items)
   if (cache.size >= CACHED_COUNT_MAX) cache.clear()
-  // A copy: the pattern may be a slice that keeps a long string alive.
+  // Copy the pattern, which may be a slice that keeps a long string alive.
   if (pattern.length <= CACHED_LENGTH_MAX) cache.set([...pattern].join(''), items)
   return items
 }

@@ -1,4 +1,6 @@
-/** Math library [Table]: Lua's `math`. `math.random` is lrand48, as in Redis: the same seed gives the same numbers in both. */
+/**
+ * Lua's `math` library. `math.random` is lrand48, so a given seed produces the same sequence as in Redis.
+ */
 import { failArgument, intAt, libraryOf, numberAt } from '../runtime/arguments.ts'
 import { fail } from '../runtime/errors.ts'
 import { power } from '../runtime/operations.ts'
@@ -8,7 +10,7 @@ const HALF = 2 ** 24
 const RANDOM_MAX = 2 ** 31 - 1
 const RADIANS_PER_DEGREE = Math.PI / 180
 
-/** 48 bits. It lasts from one script to the next. */
+/** The 48-bit generator state, which persists across scripts. */
 export const random = { state: 0x1234abcd330e }
 
 /** state = state * 0x5deece66d + 11, in halves of 24 bits so that doubles stay exact. */

@@ -1,4 +1,6 @@
-/** String library [Table]: Lua's `string`, which is also the table of methods of every string. Positions count from 1. */
+/**
+ * Lua's `string` library, which is also the method table of every string. Positions are 1-based.
+ */
 import {
   failArgument,
   functionAt,
@@ -69,7 +71,7 @@ function rep(...args: Value[]): string {
   return count <= 0 ? '' : joined(text.repeat(count - 1), text)
 }
 
-/** Works piece by piece, so that ticks come in between. `isBackwards`: the last piece comes first. */
+/** Works in chunks so that it can be interrupted. `isBackwards` processes the last chunk first. */
 function changeBytes(text: string, change: (bytes: Buffer) => void, isBackwards = false): string {
   const out = new StringBuilder()
   for (let done = 0; done < text.length; done += PIECE_LENGTH) {
@@ -193,7 +195,7 @@ const CONVERSION = /([-+ #0]*)(\d{0,2})(?:\.(\d{0,2}))?(.?)/sy
 const RADIXES = new Map(Object.entries({ d: 10, i: 10, u: 10, o: 8, x: 16, X: 16 }))
 const QUOTED = new Map(Object.entries({ '"': '\\"', '\\': '\\\\', '\n': '\\\n', '\r': '\\r', '\0': '\\000' }))
 const QUOTED_BY_CODE = Array.from({ length: 256 }, (_, code) => QUOTED.get(String.fromCharCode(code)))
-/** Lua passes longer strings by printf, so zeros in them are kept. */
+/** In Lua, longer strings bypass printf, so their embedded NULs are preserved. */
 const PRINTF_LENGTH_MAX = 99
 
 /** `string.format`, with the flags, widths and precisions of C's printf. */

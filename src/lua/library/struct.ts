@@ -1,5 +1,5 @@
 /**
- * Struct library [Table]: `struct.pack`, `unpack` and `size`, which convert between Lua values and C structures by a format
+ * The `struct` library: `pack`, `unpack` and `size` convert between Lua values and C structs according to a format
  * string.
  */
 import {

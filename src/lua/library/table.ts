@@ -1,5 +1,5 @@
 /**
- * Table library [Table]: Lua's `table`. All its functions ignore metatables, and count a step for each element that they touch.
+ * Lua's `table` library. All functions ignore metatables and count one step per element touched.
  */
 import { functionAt, intAt, libraryOf, tableAt, textAt, writable } from '../runtime/arguments.ts'
 import { callFromNative } from '../runtime/calls.ts'
@@ -75,7 +75,7 @@ function sort(...args: Value[]): Results {
 /** A native sort cannot be interrupted: this many numbers take a few milliseconds. */
 const NATIVE_SORT_MAX = 2 ** 17
 
-/** False: not all values are numbers whose order is the same with any algorithm. */
+/** Fast path. Returns false unless all values are numbers that any algorithm would sort identically. */
 function sortNumbers(array: Value[], count: number): boolean {
   if (count < 16 || count > NATIVE_SORT_MAX || typeof array[0] !== 'number') return false
   step(count * 16)
@@ -90,7 +90,10 @@ function sortNumbers(array: Value[], count: number): boolean {
   return true
 }
 
-/** The same comparisons and swaps as Lua's quicksort with the median of three: scripts can see where equal elements end up. */
+/**
+ * Performs the same comparisons and swaps as Lua's median-of-three quicksort, because scripts can observe the order of
+ * equal elements.
+ */
 function quicksort(table: Table, from: number, to: number, isLess: (a: Value, b: Value) => boolean): void {
   const swap = (i: number, j: number): void => {
     const kept = table.get(i)

@@ -1,12 +1,14 @@
 /**
- * Script host [Data]: the interface between the Lua engine and the node that runs scripts. Commands and replies cross it as
- * bytes, so the engine knows nothing of the store, and can run in another thread.
+ * The interface between the Lua engine and the node that runs scripts. Commands and replies cross it as bytes, so the
+ * engine is independent of the store and can run in another thread.
  */
 import type { Args, ReplyWriter } from '../../../resp/index.ts'
 
 /**
- * What a script asks of its host. `resp2`, `resp3`: run a command and reply in this protocol. `check`: reply 1 if the user may
- * send this request, 0 if not, -1 if there is no such command. `log`: the arguments are a level and a message.
+ * The calls that a script can make to its host:
+ * - `resp2`, `resp3`: run a command and reply in that protocol.
+ * - `check`: reply 1 if the user may run the command, 0 if not, and -1 if it does not exist.
+ * - `log`: the arguments are a level and a message.
  */
 export const HOST_CALLS = ['resp2', 'resp3', 'check', 'log'] as const
 export type HostCall = (typeof HOST_CALLS)[number]
@@ -14,12 +16,12 @@ export type HostCall = (typeof HOST_CALLS)[number]
 /** Result of `ScriptHost.call`: nothing was run, and `interruption` gives the reason. */
 export const INTERRUPTED = -1
 
-/** Result of `ScriptHost.interruption`: the run ends without a reply, because the host repeats it elsewhere. */
+/** Result of `ScriptHost.interruption`: the run ends without a reply, because the host will replay it elsewhere. */
 export const ABANDONED = 'abandoned'
 
 export interface ScriptLimits {
   memoryBytesMax: number
-  /** The part of that memory which function libraries keep. */
+  /** The part of that memory retained by function libraries. */
   keptBytes: number
   replyBytesMax: number
 }
@@ -30,13 +32,13 @@ export interface ScriptHost {
   readonly replies: { readonly bytes: Buffer; readonly length: number }
   /** Returns where the reply begins in `replies`, or INTERRUPTED. `fingerprint`: a hash of the calls of this run so far. */
   call(kind: HostCall, args: Args, fingerprint: number): number
-  /** Asked every few thousand steps. A text ends the script with this error, and no `pcall` catches it. */
+  /** Polled every few thousand steps. Returning a string aborts the script with that error, which `pcall` cannot catch. */
   interruption(): string | undefined
 }
 
-/** Code that loads a library can run no commands. */
+/** The host during library loading, when commands cannot be run. */
 export interface LibraryHost extends Pick<ScriptHost, 'limits' | 'interruption'> {
-  /** False: the host knows already what the library keeps. */
+  /** False if the host already knows how much memory the library retains. */
   readonly isMeasured: boolean
   log(args: Args): void
 }
@@ -44,8 +46,8 @@ export interface LibraryHost extends Pick<ScriptHost, 'limits' | 'interruption'>
 /** A compiled script, or one function of a library. */
 export interface Program {
   /**
-   * Runs a request in the form `command script numkeys key ... arg ...` and writes the reply. True: the reply is the error of an
-   * inner command, which the statistics have counted already.
+   * Runs a request of the form `command script numkeys key ... arg ...` and writes the reply. Returns true if the reply
+   * is an inner command's error, which the error stats have already counted.
    */
   run(host: ScriptHost, args: Args, keyCount: number, reply: ReplyWriter): boolean
 }
@@ -59,7 +61,7 @@ export interface RegisteredFunction {
 
 export interface RegisteredLibrary {
   readonly functions: readonly RegisteredFunction[]
-  /** The memory of its compiled code and its values. */
+  /** Memory retained by its compiled code and values. */
   readonly keptBytes: number
 }
 
@@ -69,11 +71,11 @@ export type Collection = 'none' | 'minor' | 'major'
 export interface ScriptEngine {
   compileScript(sha: string, body: string): Program | string
   loadLibrary(body: string, host: LibraryHost): RegisteredLibrary | string
-  /** The size of the heap of this thread, after this garbage collection. */
+  /** Runs the given garbage collection and returns this thread's heap usage. */
   heapBytes(collection: Collection): number
   /** The state of `math.random` when the last run began. */
   randomStateOfLastRun(): number
   setRandomState(state: number): void
-  /** Between runs: lets go of the host of the last run, which would keep a closed node in memory. */
+  /** Drops the reference to the last run's host, which would keep a closed node in memory. Call only between runs. */
   releaseHost(): void
 }

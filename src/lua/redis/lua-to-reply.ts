@@ -1,6 +1,6 @@
 /**
- * Lua to reply [Rule]: writes the result of a script as a reply, by Redis' rules. Metatables are ignored. Tables may hold
- * themselves, so the depth and the length of the reply are limited, and the walk uses no recursion.
+ * Converts a script's result to a RESP reply, following Redis' rules. Metatables are ignored. Tables may be cyclic, so
+ * the reply's depth and length are limited and the traversal is iterative.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { Abort } from '../runtime/errors.ts'
@@ -80,7 +80,7 @@ function openMapOrSet(table: Table, reply: ReplyWriter): Value[] | undefined {
   return values
 }
 
-/** An error reply has no line breaks at its ends. */
+/** Truncates at the first NUL and strips trailing line breaks. */
 export function errorLine(text: string): string {
   const line = untilZero(text)
   let end = line.length
@@ -88,7 +88,7 @@ export function errorLine(text: string): string {
   return line.slice(0, end)
 }
 
-/** False: the table is an aggregate. */
+/** Writes tables such as `{err=...}` and `{ok=...}`. Returns false if the table is an aggregate. */
 function writeSpecial(table: Table, reply: ReplyWriter): boolean {
   const [error, status, double, big] = [
     table.get('err'),

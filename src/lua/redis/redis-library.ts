@@ -1,5 +1,5 @@
 /**
- * Redis library [Table]: the `redis` table of scripts and functions. Everything that leaves the engine goes through `callHost`.
+ * The `redis` table available to scripts and functions. All calls out of the engine go through `callHost`.
  */
 import { createHash } from 'node:crypto'
 import { Args, formatDouble } from '../../../resp/index.ts'
@@ -12,7 +12,7 @@ import { type HostCall, INTERRUPTED, type ScriptHost } from './host.ts'
 import { errorLine } from './lua-to-reply.ts'
 import { errorTable, replyToLua } from './reply-to-lua.ts'
 
-/** The state of the present run. */
+/** State of the current run. */
 export const connection = {
   host: undefined as ScriptHost | undefined,
   protocol: 'resp2' as HostCall,
@@ -33,7 +33,7 @@ export function raiseError(text: string): never {
   raise(errorTable(`ERR ${text}`, false))
 }
 
-/** Fills `request`. Returns the error if the values are no command. */
+/** Fills `request`. Returns an error message if the values are not valid command arguments. */
 function encodeRequest(values: Value[]): string | undefined {
   if (values.length === 0) return 'Please specify at least one argument for this redis lib call'
   let length = 0
@@ -64,7 +64,7 @@ function encodeRequest(values: Value[]): string | undefined {
         hash = (Math.imul(hash, 31) + byte) | 0
       }
     }
-    // Long arguments count only by their length.
+    // Long arguments contribute only their length to the fingerprint.
     hash = (Math.imul(hash, 31) + count) | 0
     request.push(at, at + count)
     at += count
@@ -137,7 +137,7 @@ function aclCheckCommand(...args: Value[]): boolean {
   return reply === -1 ? raiseError('Invalid command passed to redis.acl_check_cmd()') : reply === 1
 }
 
-/** What a library can use while it is loaded. */
+/** The members available while a library is loading. */
 export const loadingMembers: Members = {
   log,
   LOG_DEBUG: 0,

@@ -1,6 +1,5 @@
 /**
- * Register function [Rule]: reads the arguments of `redis.register_function`: a name and a callback, or one table with named
- * fields.
+ * Parses the arguments of `redis.register_function`: a name and a callback, or a single table with named fields.
  */
 import { toText } from '../runtime/strings.ts'
 import { type LuaFunction, Table, TableCursor, type Value } from '../runtime/values.ts'

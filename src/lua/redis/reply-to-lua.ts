@@ -1,6 +1,6 @@
 /**
- * Reply to Lua [Rule]: turns the reply of a command into a Lua value, by Redis' rules. The bytes are replies of this node, so
- * they are well-formed.
+ * Converts a command's RESP reply to a Lua value, following Redis' rules. The reply comes from this node, so it is not
+ * validated.
  */
 import { step } from '../runtime/limits.ts'
 import { parseNumber } from '../runtime/numbers.ts'
@@ -13,7 +13,7 @@ const ZERO = 48
 const BULK = 36
 const ARRAY = 42
 const INTEGER = 58
-/** A reply up to this length becomes one string, and its elements slices of it: a slice costs less than a new string. */
+/** Replies up to this length are decoded once and sliced into elements, since slices are cheaper than new strings. */
 const SLICED_BYTES_MAX = 4096
 
 let at = 0
@@ -27,7 +27,7 @@ export function replyToLua(bytes: Buffer, start: number, end: number): Value {
   return read(bytes, end)
 }
 
-/** An error as scripts see it. Redis marks errors of commands, because it has counted them already. */
+/** Builds a Lua error table. As in Redis, command errors are flagged so that the error stats do not count them twice. */
 export function errorTable(text: string, isCounted: boolean): Table {
   const table = tableWith('err', text)
   if (isCounted) table.set('ignore_error_stats_update', true)

@@ -1,5 +1,5 @@
 /**
- * Arguments [Rule]: reads the arguments of library functions, with Lua's coercions and error texts. Arguments count from 0 here.
+ * Argument checks for library functions, with Lua's coercions and error messages. Argument indexes are 0-based here.
  */
 import { native } from './calls.ts'
 import { fail, raise } from './errors.ts'
@@ -8,7 +8,7 @@ import { READONLY_TABLE } from './operations.ts'
 import { toNumber, toText } from './strings.ts'
 import { type LuaFunction, Table, typeOf, type Value } from './values.ts'
 
-/** LUAI_MAXCSTACK: the most arguments and results of a library function together. */
+/** LUAI_MAXCSTACK: the limit on a library function's arguments plus results. */
 export const STACK_VALUES_MAX = 8000
 
 export function failArgument(i: number, problem: string): never {
@@ -37,7 +37,7 @@ export function numberAt(args: Value[], i: number, fallback?: number): number {
   return (args[i] === undefined ? fallback : toNumber(args[i])) ?? failExpected(args, i, 'number')
 }
 
-/** An integer of 64 bits. */
+/** A 64-bit integer. */
 export function integerAt(args: Value[], i: number, fallback?: number): number {
   return truncate64(numberAt(args, i, fallback))
 }

@@ -1,6 +1,6 @@
 /**
- * Calls [Rule]: the calls that are more than a JavaScript call: `__call`, tail calls, calls from the library, and calls that can
- * yield. positions.ts knows four functions of this file by their names.
+ * Calls that need more than a plain JavaScript call: `__call`, tail calls, calls from library functions, and calls that
+ * can yield. positions.ts identifies four of these functions by name, so keep the two files in sync.
  */
 import { Abort, fail, failureOf } from './errors.ts'
 import { meter, step, useStack } from './limits.ts'
@@ -16,7 +16,7 @@ export function native(run: LuaFunction): LuaFunction {
   return run
 }
 
-/** `operand`: the number of the operand at the site, or -1 if the value is none of them. */
+/** `operand` is the value's index among the site's operands, or -1 if it is not one of them. */
 export function failType(action: string, value: Value, operand: number): never {
   const type = `a ${typeOf(value)} value`
   // The hidden variable of a for loop is named only in errors about arguments.
@@ -26,7 +26,10 @@ export function failType(action: string, value: Value, operand: number): never {
   )
 }
 
-/** The function that runs when this value is called. An error comes with the call: the arguments are evaluated first. */
+/**
+ * Returns the function to run when this value is called. Errors are deferred to the call, so the arguments are
+ * evaluated first.
+ */
 export function callee(value: Value, operand = 0): LuaFunction {
   return typeof value === 'function' ? value : handlerOf(value, operand)
 }
@@ -49,7 +52,7 @@ export function callFromNative(value: Value, ...args: Value[]): Results {
   return callee(value)(...args)
 }
 
-/** The error value, for `pcall` and its like. An abort is thrown again. */
+/** Returns the Lua error value for `pcall` and similar functions. Rethrows an Abort. */
 export function caught(thrown: unknown): Value {
   const failure = failureOf(thrown)
   if (failure instanceof Abort) throw failure
@@ -64,8 +67,8 @@ let nextFunction: LuaFunction | undefined
 let nextArgs = TAIL_CALL
 
 /**
- * `return f(x)` must not grow the stack. The first function of a chain runs a loop; the later ones return to that loop.
- * `receiver`: the `this` of the calling function.
+ * Implements `return f(x)` without growing the stack: the first function in a chain runs a trampoline, and later ones
+ * return to it. `receiver` is the calling function's `this`.
  */
 export function tailCall(receiver: unknown, value: Value, args: Value[]): Results {
   const handler = callHandlerOf(value)
@@ -111,13 +114,16 @@ export function resumeFrames(frames: Resumable, args: Value[]): IteratorResult<V
   return frames.next(args)
 }
 
-/** A tail call that has failed still refers to values of its script. */
+/** Clears the pending tail call, which would otherwise keep a failed script's values alive. */
 export function forgetTailCall(): void {
   nextFunction = undefined
   nextArgs = TAIL_CALL
 }
 
-/** Makes a Lua function of a generator. When the library or a metamethod calls it, it cannot yield, as in Lua 5.1. */
+/**
+ * Wraps a generator as a Lua function. As in Lua 5.1, it cannot yield when called from a library function or as a
+ * metamethod.
+ */
 export function resumableFunction(generator: (...args: Value[]) => Resumable): LuaFunction {
   const run: LuaFunction = (...args) => {
     const wasAllowed = yielding.isAllowed
@@ -134,7 +140,7 @@ export function resumableFunction(generator: (...args: Value[]) => Resumable): L
 }
 
 export const yielding = {
-  /** Only resumable calls lie between the running function and `coroutine.resume`. */
+  /** True if all frames between the running function and `coroutine.resume` are resumable. */
   isAllowed: false,
   /** The last run that has called a resumable function. Chunks that it loads must be resumable too. */
   lastRun: 0,

@@ -1,6 +1,5 @@
 /**
- * Errors [Rule]: the two ways in which a script fails: a Lua error, which `pcall` catches, and an abort, which nothing in Lua
- * catches.
+ * The two kinds of script failure: a Lua error, which `pcall` catches, and an abort, which Lua code cannot catch.
  */
 import { callLevels, type Position, prefixOf } from './positions.ts'
 
@@ -17,7 +16,7 @@ export class LuaError {
   }
 }
 
-/** The script was killed, or has passed a limit. */
+/** The script was killed or exceeded a limit. */
 export class Abort {
   /** An error reply. */
   readonly message: string
@@ -30,7 +29,10 @@ export class Abort {
 
 export const NO_MEMORY = 'ERR not enough memory'
 
-/** Raises `message` after the position of the Lua code that is running, or that has called the running native function. */
+/**
+ * Raises `message`, prefixed with the position of the running Lua code, or of the caller if a native function is
+ * running.
+ */
 export function fail(message: string | ((names: readonly string[]) => string)): never {
   const levels = callLevels(1)
   const text = typeof message === 'string' ? message : message(levels[0]?.names ?? [])
@@ -42,13 +44,16 @@ export function raise(value: unknown): never {
   throw new LuaError(value)
 }
 
-/** V8 reports its own limits as RangeErrors. Any other exception is a defect, and is thrown again. */
+/**
+ * Converts an exception to a script failure. V8 reports its own limits as RangeErrors. Anything else is a bug and is
+ * rethrown.
+ */
 export function failureOf(thrown: unknown): LuaError | Abort {
   if (thrown instanceof LuaError || thrown instanceof Abort) return thrown
-  // No `instanceof`: under jest this file and the generated code have different classes of errors.
+  // Avoid `instanceof`: under jest, this file and the generated code have different Error classes.
   const error = thrown as Error | undefined
   if (typeof error?.message !== 'string') throw thrown
-  // A regular expression that is compiled at the end of the stack gives a SyntaxError.
+  // A stack overflow while compiling a regular expression is thrown as a SyntaxError.
   if (error.message.includes('call stack') || error.message.endsWith('Stack overflow')) {
     const levels = callLevels(1, error)
     return new LuaError(`${prefixOf(levels.at(-1))}stack overflow`, levels)

@@ -1,6 +1,6 @@
 /**
- * Globals [Machine]: the global variables of the present run. They are read-only, as in Redis, so the generator resolves most of
- * them once. KEYS and ARGV change with each run, and are put into `_G` only when a script asks for that table.
+ * The global variables of the current run. They are read-only, as in Redis, so most are resolved at compile time. KEYS
+ * and ARGV change with each run, and are stored in `_G` only on demand.
  */
 import { libraryOf, type Members } from './arguments.ts'
 import { fail } from './errors.ts'

@@ -1,9 +1,10 @@
 /**
- * Limits [Machine]: bounds the time, the memory and the stack of a run. Runs never nest, so there is one meter for each thread.
+ * Enforces the time, memory and stack limits of a script run. Runs never nest, so there is one meter per thread.
  *
- * Time: loops, calls and library functions count steps. Every few thousand steps the host is asked whether the run must end.
- * Memory: code that allocates much calls `charge` before it allocates; small objects are estimated from the steps. Every few
- * megabytes the heap is measured. Over the limit, a garbage collection decides.
+ * Time: loops, calls and library functions count steps. Every few thousand steps the host is polled for an
+ * interruption.
+ * Memory: large allocations call `charge` first; small ones are estimated from the step count. The heap is measured
+ * every few megabytes, and the run is aborted if it is still over the limit after a garbage collection.
  */
 import { Abort, NO_MEMORY } from './errors.ts'
 import { collectGarbage, readHeap } from './v8.ts'
@@ -18,11 +19,11 @@ export const STEPS_PER_TICK = 10_000
 const BYTES_PER_STEP = 256
 const BYTES_PER_CHECK = 8 * 2 ** 20
 const LARGE_BYTES = 2 ** 14
-/** V8 ends the process when its heap is full. */
+/** V8 kills the process when its heap is full. */
 const HEAP_SHARE_MAX = 0.6
 /** Garbage may exceed the limit by this factor. Without that, a script near its limit would collect at every check. */
 const GARBAGE_FACTOR = 1.125
-/** Calls may use this much stack between two probes, and as much again is left for a command. */
+/** Calls may use this much stack between two probes, and the same amount is reserved for a command. */
 const STACK_BYTES = 128 * 1024
 const STEPS_PER_STACK = 1000
 
@@ -30,7 +31,8 @@ const STEPS_PER_STACK = 1000
 class Meter {
   steps = 0
   /**
-   * Each call subtracts an upper bound of its frame. Returns add nothing, so this is an upper bound of the growth of the stack.
+   * Each call subtracts an upper bound on its frame size. Returns add nothing back, so stack growth is never
+   * underestimated.
    */
   stackBytes = 0
   isStackUnknown = false
@@ -43,7 +45,7 @@ class Meter {
   baseBytes = 0
   /** The sum of the large charges. */
   chargedBytes = 0
-  /** Counts the runs. Libraries compare it to drop state of earlier runs. */
+  /** Run counter. Libraries use it to discard state from earlier runs. */
   run = 0
   supervisor!: Supervisor
 }
@@ -101,7 +103,7 @@ function chargeLarge(bytes: number): void {
   tick()
 }
 
-/** Ends the run unless there is room for `wantedBytes` more. */
+/** Aborts the run unless `wantedBytes` more fit within the memory limit. */
 export function checkMemory(wantedBytes: number): void {
   meter.isDirty = true
   if (!hasRoom(wantedBytes, GARBAGE_FACTOR)) {
@@ -111,7 +113,7 @@ export function checkMemory(wantedBytes: number): void {
   meter.uncheckedBytes = 0
 }
 
-/** The limit may have been lowered below what libraries keep. */
+/** The limit may have been lowered below what libraries retain, so a run always gets at least half of it. */
 function runBytesMax(): number {
   const { keptBytes, memoryBytesMax } = meter.supervisor.limits
   return Math.max(memoryBytesMax - keptBytes, memoryBytesMax / 2)
@@ -138,7 +140,7 @@ export function onStackUsed(): void {
 
 let probeArguments: number[] | undefined
 
-/** A stack overflow inside a command would leave the store half changed. So it must happen here, before the command. */
+/** Probes the stack so that any overflow happens here. Inside a command it would leave the store partially modified. */
 export function requireStack(): void {
   if (!meter.isStackUnknown) return
   probeArguments ??= Array.from({ length: (2 * STACK_BYTES) / 8 }, () => 0)

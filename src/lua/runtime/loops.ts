@@ -1,4 +1,7 @@
-/** Loops [Machine]: the state of `for` loops. Loops over `pairs` and `ipairs` walk the table without calling a function. */
+/**
+ * Runtime state of `for` loops. Loops over `pairs` and `ipairs` traverse the table directly, without calling the
+ * iterator.
+ */
 import { intAt, tableAt } from './arguments.ts'
 import { callee, native } from './calls.ts'
 import { fail } from './errors.ts'

@@ -1,6 +1,6 @@
 /**
- * Numbers [Rule]: converts between numbers and text as the C library does. JavaScript rounds an exact half up where C rounds to
- * even, so digits are computed from the exact binary value.
+ * Number parsing and formatting that match the C library. JavaScript rounds ties up where C rounds to even, so digits
+ * are computed from the exact binary value.
  */
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?/i
 const HEXADECIMAL = /^[+-]?0x(?=\.?[\da-f])([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?/i
@@ -22,7 +22,7 @@ export function readNumber(text: string): [value: number, length: number] | unde
   return word === null ? undefined : [word[1] === undefined ? Number.NaN : sign * Infinity, word[0].length]
 }
 
-/** The number that the whole text stands for; spaces around it are allowed. */
+/** Parses the entire text as a number, allowing surrounding whitespace. */
 export function parseNumber(text: string): number | undefined {
   let value = 0
   let at = 0
@@ -37,7 +37,7 @@ export function parseNumber(text: string): number | undefined {
   return found !== undefined && /^[\t-\r ]*(?:\0|$)/.test(trimmed.slice(found[1])) ? found[0] : undefined
 }
 
-/** A cast to a 64-bit integer, as x86 processors do it: everything out of range becomes the lowest integer. */
+/** Casts to int64 with x86 semantics: out-of-range values become INT64_MIN. */
 export function truncate64(x: number): number {
   return x >= -INT64_END && x < INT64_END ? Math.trunc(x) + 0 : -INT64_END
 }
@@ -63,7 +63,7 @@ export function numberText(x: number, precision = 14): string {
   return (isNegative(x) ? '-' : '') + (size === 0 ? '0' : formatFloat(size, 'g', precision, false))
 }
 
-/** `%e`, `%f` or `%g` of a number without a sign. `keepsPoint`: the flag `#`. */
+/** Formats a nonnegative number as `%e`, `%f` or `%g`. `keepsPoint` is the `#` flag. */
 export function formatFloat(size: number, style: string, precision: number, keepsPoint: boolean): string {
   if (!Number.isFinite(size)) return Number.isNaN(size) ? 'nan' : 'inf'
   const withPoint = (digits: string, decimals: number): string => {
@@ -83,7 +83,7 @@ export function formatFloat(size: number, style: string, precision: number, keep
   return `${withPoint(digits, count - 1)}e${exponent < 0 ? '-' : '+'}${String(Math.abs(exponent)).padStart(2, '0')}`
 }
 
-/** size = digits / 10^scale, exactly. */
+/** magnitude = digits / 10^scale, exactly. */
 function exactDigits(size: number): [digits: string, scale: number] {
   let whole = size
   let scale = 0

@@ -1,6 +1,5 @@
 /**
- * Operations [Rule]: Lua's operators with their coercions, metamethods and errors. Generated code has the cases for numbers
- * inline.
+ * Lua's operators, with their coercions, metamethods and errors. The numeric fast paths are inlined in generated code.
  */
 import { callee, failType } from './calls.ts'
 import { fail } from './errors.ts'
@@ -58,14 +57,17 @@ export function lengthOf(value: Value): number {
   return typeof value === 'string' ? value.length : failType('get length of', value, 0)
 }
 
-/** Undefined: the values do not have the same metamethod. */
+/** Returns undefined unless both values have the same metamethod. */
 function compareBy(event: string, a: Value, b: Value): boolean | undefined {
   const handler = metamethod(a, event)
   if (handler === undefined || handler !== metamethod(b, event)) return undefined
   return isTrue(first(callee(handler, -1)(a, b)))
 }
 
-/** A long string may be a constant, or come from an earlier call of a library. Then this run has not charged it. */
+/**
+ * Counts steps for comparing a string. This run may not have been charged for it, if it is a constant or was retained
+ * by a library.
+ */
 function counted(text: string): string {
   step(text.length >> 8)
   return text
@@ -92,7 +94,7 @@ export function lessOrEqual(a: Value, b: Value): boolean {
 
 function failOrder(a: Value, b: Value): never {
   const [left, right] = [typeOf(a), typeOf(b)]
-  // Lua compares only the third letters, so it takes a string and a thread for the same type.
+  // Lua compares only the third letter of the type names, so it mistakes string and thread for the same type.
   fail(`attempt to compare ${left[2] === right[2] ? `two ${left} values` : `${left} with ${right}`}`)
 }
 
@@ -147,7 +149,7 @@ export function putField(table: Table, key: Value, value: Value): void {
   table.setInHash(checkedKey(key), value)
 }
 
-/** Ends a constructor that has computed keys: items without a key win over them. */
+/** Finishes a table constructor with explicit keys. Positional items override them. */
 export function endTable(table: Table): Table {
   if (table.hash === null) return table
   step(table.array.length)

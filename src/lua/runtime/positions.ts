@@ -1,16 +1,16 @@
 /**
- * Positions [Rule]: finds the Lua line and the variable names for an error. That costs nothing before the error happens.
+ * Recovers the Lua line and variable names for an error, at no cost until one occurs.
  *
- * The generator puts each operation that can fail (a site) on a JavaScript line of its own. The table of sites is the file name
- * of the generated code, so a stack frame leads to its site, and the table is freed with the code.
+ * The generator puts each operation that can fail (a site) on its own JavaScript line. The site table is encoded in the
+ * file name of the generated code, so a stack frame identifies its site, and the table is freed along with the code.
  */
 import { stackFrames } from './v8.ts'
 
 export interface Position {
-  /** The name of the chunk, as `@user_script`. */
+  /** The chunk name, such as `@user_script`. */
   readonly source: string
   readonly line: number
-  /** For each operand, a text such as `local 'a'`; empty: the operand is no variable. */
+  /** A description of each operand, such as `local 'a'`. Empty if the operand is not a variable. */
   readonly names: readonly string[]
 }
 
@@ -24,7 +24,7 @@ const [FROM_NATIVE, FROM_TAIL_CALL, FROM_RESUMABLE_TAIL_CALL] = [
   'runTailCalls',
   'resumeTailCalls',
 ]
-/** The levels of a coroutine end at this function. */
+/** A coroutine's call stack ends at this function. */
 const FROM_RESUME = 'resumeFrames'
 const FRAMES_MIN = 12
 const FRAMES_MAX = 50_000
@@ -32,8 +32,8 @@ const FRAMES_MAX = 50_000
 const NAME_LENGTH_MAX = 60
 
 /**
- * `sites`: each as JSON. Row 0 is the source; row n is the site of the JavaScript line n + 1. The offsets of the rows come first,
- * so that an error in a large chunk costs no more than in a small one.
+ * Encodes the site table as a file name. Each site is JSON. Row 0 is the chunk name, and row n is the site on
+ * JavaScript line n + 1. An offset index comes first, so lookups take constant time.
  */
 export function fileNameOf(source: string, sites: readonly string[]): string {
   const rows = [JSON.stringify(source), ...sites]
@@ -56,8 +56,8 @@ function positionOf(frame: NodeJS.CallSite): Position | undefined {
 }
 
 /**
- * The levels of `error`, from level 1 on: at least `count`, and at least up to the first Lua function, if the stack has them.
- * Undefined stands for a native function or a tail call.
+ * Returns the call stack levels, as Lua's `error` counts them, starting at level 1. Where the stack allows, returns at
+ * least `count` levels and includes the first Lua function. Undefined stands for a native function or a tail call.
  */
 export function callLevels(count: number, error?: Error): (Position | undefined)[] {
   for (let limit = FRAMES_MIN; ; limit *= 8) {

@@ -1,21 +1,24 @@
-/** Strings [Machine]: makes Lua strings from pieces and from bytes. Every string is charged before it exists. */
+/**
+ * Builds Lua strings by concatenation and from bytes. Every string is charged to the memory limit before it is
+ * allocated.
+ */
 import { charge, step } from './limits.ts'
 import { numberText, parseNumber } from './numbers.ts'
 import type { Value } from './values.ts'
 
 /**
- * V8 joins strings lazily, and allocates when the result is first read. Longer results are joined at once, where they are
- * charged.
+ * V8 concatenates lazily and allocates on first read. Longer results are flattened immediately, so they are allocated
+ * when charged.
  */
 const LAZY_LENGTH_MAX = 256
 /** Node.js puts longer strings outside the heap, where the memory limit would not see them. */
 const PIECE_BYTES = 2 ** 19
 const SHORT_LENGTH_MAX = 12
 
-/** Keeps the optimiser from dropping the read in `allocated`. */
+/** Keeps the optimizer from eliminating the read in `allocated`. */
 const lastRead = { code: 0 }
 
-/** Charges a string that may have been joined lazily, and reads it, so that V8 allocates it now. */
+/** Charges a string that may be a rope, and reads it to make V8 flatten it now. */
 export function allocated(text: string): string {
   if (text.length <= LAZY_LENGTH_MAX) return text
   charge(text.length)
@@ -27,7 +30,10 @@ export function joined(a: string, b: string): string {
   return allocated(a + b)
 }
 
-/** V8 has many kinds of strings. Where a loop has met five of them, `text.charCodeAt` is looked up again for each character. */
+/**
+ * V8 has many string representations. Once a call site has seen five, `text.charCodeAt` becomes a megamorphic lookup
+ * per character.
+ */
 export function byteAt(text: string, at: number): number {
   return String.prototype.charCodeAt.call(text, at)
 }
@@ -43,7 +49,7 @@ export class StringBuilder {
     else if (text !== '') {
       charge(text.length)
       this.#pieces ??= []
-      // Join short pieces now and then: each costs more memory than its text.
+      // Join short chunks periodically, because their overhead exceeds their content.
       if (this.#pieces.push(text) > 1024 + (this.length >> 5)) this.#last = this.text()
     }
   }
@@ -54,7 +60,7 @@ export class StringBuilder {
     charge(this.length)
     this.#pieces = undefined
     pieces.unshift(this.#last)
-    // `join` returns a single piece as it is.
+    // `join` returns a single chunk without flattening it.
     return pieces.length > 2 ? pieces.join('') : joined(this.#last, pieces[1]!)
   }
 }
@@ -85,13 +91,13 @@ function shortText(b: Buffer, at: number): string {
   )
 }
 
-/** What C functions see of a string. */
+/** Truncates at the first NUL, like a C string. */
 export function untilZero(text: string): string {
   const end = text.indexOf('\0')
   return end === -1 ? text : text.slice(0, end)
 }
 
-/** Undefined: the value is neither a string nor a number. */
+/** Returns undefined if the value is neither a string nor a number. */
 export function toText(value: Value): string | undefined {
   if (typeof value === 'string') return value
   if (typeof value !== 'number') return undefined
@@ -107,7 +113,7 @@ export function toNumber(value: Value): number | undefined {
   return parseNumber(value)
 }
 
-/** Replaces each character that has an entry in `escapes`, a table by character code. */
+/** Replaces each character that has an entry in `escapes`, which is indexed by character code. */
 export function escaped(text: string, escapes: readonly (string | undefined)[]): string {
   let out: StringBuilder | undefined
   let start = 0

@@ -1,8 +1,13 @@
-/** V8 [Adapter]: what the engine needs from the JavaScript runtime: its compiler, the size of its heap, and its call stack. */
+/**
+ * The V8 facilities that the Lua engine uses: the compiler, heap statistics, garbage collection and stack traces.
+ */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { compileFunction, runInNewContext } from 'node:vm'
 
-/** Runs `code` as the body of a function with these parameters. Unlike `new Function`, this fills no cache of V8. */
+/**
+ * Runs `code` as the body of a function with these parameters. Unlike `new Function`, this bypasses V8's compilation
+ * cache.
+ */
 export function evaluate(
   code: string,
   filename: string,
@@ -11,7 +16,7 @@ export function evaluate(
   return compileFunction(code, Object.keys(parameters), { filename })(...Object.values(parameters))
 }
 
-/** The limit of the heap includes the young generation, which cannot hold values that a script keeps. */
+/** The heap limit includes the young generation, which cannot hold a script's long-lived values. */
 const YOUNG_BYTES = 48 * 2 ** 20
 
 export function readHeap(): { usedBytes: number; bytesMax: number } {
@@ -24,11 +29,11 @@ export function readHeap(): { usedBytes: number; bytesMax: number } {
 
 let collector: typeof collectGarbage | undefined
 
-/** V8 gives its collector to contexts that are created while it is exposed. */
+/** V8 provides `gc` only in contexts created while `--expose-gc` is set. */
 export function collectGarbage(...options: [] | [{ type: 'minor' }]): void {
-  // A program that embeds a node may have set the flag itself. Then it must stay set.
+  // An embedding application may have set the flag itself, in which case it must stay set.
   collector ??= runInNewContext('globalThis.gc') as typeof collector
-  // The flag belongs to the process, so another thread can clear it between these lines.
+  // The flag is process-wide, so another thread can clear it between these lines.
   while (collector === undefined) {
     setFlagsFromString('--expose-gc')
     collector = runInNewContext('globalThis.gc') as typeof collector
@@ -37,13 +42,13 @@ export function collectGarbage(...options: [] | [{ type: 'minor' }]): void {
   collector(...options)
 }
 
-/** The innermost frames of the present stack, or those that V8 has recorded in `error`. */
+/** Returns the innermost frames of the current stack, or those recorded in `error`. */
 export function stackFrames(countMax: number, error?: Error): readonly NodeJS.CallSite[] {
   const { prepareStackTrace, stackTraceLimit } = Error
   Error.prepareStackTrace = (_, frames) => frames
   Error.stackTraceLimit = countMax
   try {
-    // At the very end of the stack, V8 gives a text instead.
+    // When the stack is nearly exhausted, V8 returns a string instead.
     const frames: unknown = (error ?? new Error()).stack
     return Array.isArray(frames) ? frames : []
   } finally {

@@ -1,8 +1,9 @@
 /**
- * Values [Machine]: how Lua values are represented, and the table.
+ * The representation of Lua values, and the table implementation.
  *
- * nil is undefined. A string has one character for each byte. Several values travel as a JavaScript array, which no Lua value
- * ever is; one value travels bare. Keys of tables only reach an array index or a Map, never a JavaScript property.
+ * nil is undefined, and strings have one character per byte. Multiple results are passed as a JavaScript array, which
+ * is never itself a Lua value; a single result is passed unwrapped. Table keys are used only as array indexes or Map
+ * keys, never as JavaScript property names.
  */
 import { Abort, NO_MEMORY, raise } from './errors.ts'
 import { checkMemory, step, useStack } from './limits.ts'
@@ -32,12 +33,12 @@ export class Coroutine {
 
 /** `cjson.null`, the only userdata. */
 export const JSON_NULL = null
-/** No results. Results are never changed by their receiver. */
+/** The empty result list. It can be shared because callers never mutate results. */
 export const NONE: Value[] = []
 
 /** The growth of a table is charged each time its size passes a multiple of this. */
 const GROWTH_MASK = 2 ** 16 - 1
-/** V8 ends the process if an array gets much longer. */
+/** V8 kills the process if an array gets much longer. */
 const ARRAY_LENGTH_MAX = 2 ** 26
 const BOXED_LENGTH = 2 ** 14
 const MAP_ENTRY_BYTES = 56
@@ -71,7 +72,8 @@ export class Table {
       this.setInHash(key, value)
     else if (key <= array.length) array[key - 1] = value
     else if (value !== undefined) {
-      // V8 triples an array of unboxed numbers when it gets another type. A nil makes that happen while the array is small.
+      // An array of unboxed numbers triples in size when V8 boxes them. Pushing a nil forces that while the array is
+      // still small.
       if (key === BOXED_LENGTH) array[array.push(undefined) - 1] = value
       else array.push(value)
       if (this.hash !== null) this.extendArray()
@@ -112,7 +114,7 @@ export class Table {
     }
   }
 
-  /** A queue removes keys at the front, and would grow without end: a nearly empty array part moves to the hash part. */
+  /** A table used as a queue would grow without bound, so a mostly empty array part is moved to the hash part. */
   onLongArray(): void {
     const { array } = this
     chargeGrowth(array)
@@ -121,7 +123,7 @@ export class Table {
     for (let i = 0; i < array.length; i++) this.setInHash(i + 1, array[i])
   }
 
-  /** The operator `#`: an index with a value before a nil, found as in Lua. */
+  /** The `#` operator: finds a border (a non-nil value followed by nil) the same way Lua does. */
   length(): number {
     const { array } = this
     let high = array.length
@@ -135,7 +137,7 @@ export class Table {
     return low
   }
 
-  /** A cursor that stands at `key`; nil: before the first key. */
+  /** Returns a cursor positioned at `key`, or before the first key if `key` is nil. */
   cursorAt(key: Value): TableCursor {
     const { array, hash } = this
     if (key === undefined) return new TableCursor(this, 0)
@@ -152,17 +154,20 @@ export class Table {
   }
 }
 
-/** V8 grows an array by copying it into one that is half as long again. */
+/** V8 grows an array by copying it into one 1.5 times the size. */
 function chargeGrowth({ length }: Value[]): void {
   if (length >= ARRAY_LENGTH_MAX) throw new Abort(NO_MEMORY)
   checkMemory(length * 12)
 }
 
-/** A removed key stays with the value nil until a key is added, because `next` must still find its place. */
+/**
+ * A removed key is kept with a nil value at least until another key is added, because `next` must still find its
+ * position.
+ */
 class HashPart {
   declare readonly map: Map<Value, Value>
   declare removedCount: number
-  /** Where `next` has stopped. */
+  /** The position of the last `next` call. */
   declare cursor: TableCursor | undefined
 
   constructor() {
@@ -198,7 +203,7 @@ class HashPart {
   }
 }
 
-/** Walks the array part, then the other keys in the order of their insertion. */
+/** Iterates over the array part, then the hash part in insertion order. */
 export class TableCursor {
   declare key: Value
   declare value: Value
@@ -214,7 +219,7 @@ export class TableCursor {
     this.keys = keys
   }
 
-  /** False: there is no further key. */
+  /** Returns false at the end of the table. */
   advance(): boolean {
     const { array, hash } = this.table
     while (this.keys === undefined && this.index < array.length) {
@@ -259,7 +264,7 @@ export function first(results: Results): Value {
 
 export function all(results: Results): Value[] {
   if (!Array.isArray(results)) return [results]
-  // The values may become arguments, on the stack.
+  // The values may be pushed onto the stack as arguments.
   useStack(16 * results.length)
   return results
 }

@@ -1,8 +1,8 @@
 /**
- * Edge links [Machine]: what a data node does for the edge nodes that have dialled it (edge-node.ts). It sends them what they
- * cannot learn without gossip: the member list, busy notices and published messages.
+ * The data node's side of its links to edge nodes (edge-node.ts). Edge nodes do not gossip, so it sends them the member
+ * list, busy notices and published messages.
  *
- * Any edge node may be frozen at any time. So nothing here waits for one, and its state ends with its link.
+ * An edge node may be frozen at any time, so nothing here waits for one, and its state is dropped with its link.
  */
 import { edgesChanged } from '../../log/edge-sentences.ts'
 import type { BusyNotice } from '../../transport/busy-notice.ts'
@@ -13,15 +13,15 @@ import { verbs } from '../../transport/verbs.ts'
 import type { MeshParts } from '../parts.ts'
 import { encodeMembers } from './member-list.ts'
 
-/** Edge nodes may come and go all the time: at most one log line in this time. */
+/** Minimum interval between log lines, because edge nodes may connect and disconnect constantly. */
 const LOG_MS = 10_000
 
 export class EdgeLinks {
-  /** Messages that one edge node has not taken yet, and those of all together. Long messages may take as much again. */
+  /** Limits on queued message bytes, per edge node and in total. Large messages may use up to twice the total. */
   readonly limits = { messageBytesEach: 32 * 2 ** 20, messageBytes: 256 * 2 ** 20 }
   readonly #mesh: MeshParts
   readonly #links = new Map<string, Link>()
-  /** Links that lack the present member list. */
+  /** Links that do not have the current member list yet. */
   readonly #behind = new Set<Link>()
   #list = nothing
   #fields = ''
@@ -59,7 +59,10 @@ export class EdgeLinks {
     this.#unlogged.gone++
   }
 
-  /** Also called when the order of the databases has changed: edge nodes need it before the next reply with an entry. */
+  /**
+   * Also called when the database order changes, which edge nodes must know before the next reply that contains an
+   * entry.
+   */
   onMembers(): void {
     if (this.count === 0) return this.#behind.clear()
     const { members, replication, routing } = this.#mesh
@@ -89,7 +92,7 @@ export class EdgeLinks {
   }
 
   onTick(nowMs: number): void {
-    // Not every change of the agreed members is an event.
+    // Not every change to the agreed members emits an event.
     if (this.#behind.size > 0 || (this.count > 0 && this.#agreed !== this.#mesh.members.agreed))
       this.onMembers()
     const { connected, gone } = this.#unlogged
@@ -114,7 +117,7 @@ export class EdgeLinks {
     const { messageBytes, messageBytesEach } = this.limits
     let totalBytes = 0
     for (const link of this.#links.values()) totalBytes += link.queuedBytes
-    // Equal shares, so that frozen edge nodes leave room for the others.
+    // Equal shares, so that frozen edge nodes cannot starve the others.
     const shareBytes = Math.min(messageBytesEach, messageBytes / this.count)
     for (const [id, link] of this.#links) {
       if (id === fromId) continue

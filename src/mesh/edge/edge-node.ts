@@ -1,11 +1,12 @@
 /**
- * Edge node [Machine]: how a node without data (`virtual-nodes 0`) follows its mesh. It is no member and takes no part in gossip,
- * so it cannot count in any decision. It dials every data node, and each sends its member list (edge-links.ts).
+ * Tracks the mesh from an edge node (`virtual-nodes 0`). An edge node stores no data, is not a member and does not
+ * gossip, so it never counts toward a decision. It dials every data node, and each sends its member list
+ * (edge-links.ts).
  *
  *   seeds -> a member list -> links to all members -> requests are forwarded to the primaries
  *
- * A write on a dead link has an unknown outcome. So requests are parked for a moment while a link is being dialled, and after
- * a freeze until each link has answered a ping or was replaced.
+ * A write on a dead link has an unknown outcome. So requests are parked briefly while a link is being dialed, and after
+ * a process freeze until each link has replied to a ping or been replaced.
  */
 import type { Address } from '../../../gossip/index.ts'
 import * as sentences from '../../log/edge-sentences.ts'
@@ -26,25 +27,25 @@ export interface EdgeParts extends MeshParts {
   readonly eventLog: MeshEventLog
   readonly observers: MeshObservers
   readonly scripts: MeshScripts
-  /** Calls `run` after the input of this round of the event loop was read. */
+  /** Calls `run` after the current event loop iteration has read its input. */
   soon(run: () => void): void
 }
 
 /** How long requests wait for a link. After that only the keys of that node are refused. */
 const LINKING_MS = 1500
-/** How long a link may take to answer the ping after a freeze. */
+/** Timeout for the ping that checks a link after a freeze. */
 const PING_MS = 500
-/** After a freeze of this length the data nodes have closed the links: it is enough to read what has arrived on them. */
+/** After a freeze this long, the data nodes have closed the links, so wait only long enough to read buffered input. */
 const [LONG_FREEZE_MS, READING_MS] = [5000, 10]
 
 export class EdgeNode implements MemberBelief, PoolEvents {
   seeds: readonly Address[] = []
-  /** True: requests are parked. */
+  /** Requests are parked while this is true. */
   isLinking = false
   readonly #mesh: EdgeParts
-  /** By data node, the oldest link first: the latest list on its present link. */
+  /** The latest member list from each linked data node, oldest link first. */
   readonly #lists = new Map<string, MemberList & { orderVersion: number; order: Uint8Array }>()
-  /** Data nodes whose links have not answered since a freeze. */
+  /** Data nodes whose links have not replied to a ping since a freeze. */
   readonly #unproven = new Set<string>()
   /** Members without a working link, and when requests stop waiting for it. */
   #awaited = new Map<string, number>()
@@ -86,17 +87,20 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     return this.linkedCount === 0 ? this.seeds : []
   }
 
-  /** True if all linked data nodes name the same primaries. */
+  /** True if all linked data nodes agree on the primaries. */
   get isConverged(): boolean {
     return new Set([...this.#lists.values()].map(({ routing }) => routing)).size === 1
   }
 
-  /** The data node that passes messages on to other edge nodes. It stays the same while its link lasts, which keeps their order. */
+  /**
+   * The data node that relays messages to other edge nodes. It stays the same while its link is up, which preserves
+   * message order.
+   */
   get relayId(): string | undefined {
     return this.#lists.keys().next().value
   }
 
-  /** The data nodes choose the primaries: a link that only this node has lost moves no slot. */
+  /** The data nodes choose the primaries, so a link failure seen only by this node does not move any slot. */
   mayBePrimary(id: string): boolean {
     return this.#followed?.members.get(id)?.mayBePrimary === true
   }
@@ -137,11 +141,11 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     this.#mesh.observers.onLinkDown(id)
     routing.waits.onLinkDown(id)
     this.look()
-    // Requests wait, so dial when the backoff ends, not at the tick after that.
+    // Requests are waiting, so dial as soon as the backoff ends rather than on the following tick.
     clock.after(pool.limits.backoff.firstMs, () => pool.to(id))
   }
 
-  /** A failed dial is repeated. Only the time without a link counts. */
+  /** Failed dials are retried. Only the time without a link determines whether a node is unreachable. */
   onUnreachable(_address: string, id: string, wasRefused: boolean): void {
     if (wasRefused && id !== '') this.#mesh.routing.waits.undelivered.onRefused(id)
   }
@@ -159,7 +163,7 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     if (latest !== undefined) this.#mesh.routing.scatterGather.databases.order.follow(latest.order)
     const best = bestOf(this.#lists.values())
     const former = this.#followed
-    // A restarted seed may be a mesh of its own for a moment: hear the other members first.
+    // A restarted seed may briefly be a one-node mesh, so wait for the other members' lists first.
     const isEarly = best?.members.size === 1 && this.isLinking && former?.members.size !== 1
     if (best !== undefined && !isEarly) this.#followed = best
     const hasChanged = this.#lookAtLinks(nowMs)
@@ -185,14 +189,14 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     for (const id of this.#awaited.keys()) this.#mesh.pool.to(id)
   }
 
-  /** True if `isLinking` or the members out of reach have changed. */
+  /** Returns true if `isLinking` or the set of unreachable members changed. */
   #lookAtLinks(nowMs: number): boolean {
     const awaited = new Map<string, number>()
     const outOfReach = new Set<string>()
     let isLinking = false
     for (const { id, mayBePrimary, mayHold } of this.#followed?.members.values() ?? []) {
       if (this.#lists.has(id) && !this.#unproven.has(id)) continue
-      // Also a member that the list calls dead: the list may come from the smaller side of a split.
+      // Dial even members listed as dead: the list may come from the minority side of a partition.
       this.#mesh.pool.to(id)
       if (!mayHold) continue
       const untilMs = this.#awaited.get(id) ?? nowMs + LINKING_MS
@@ -209,7 +213,7 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     return hasChanged
   }
 
-  /** No linked node is in a mesh: dials the seeds, and at last any node at the addresses of the former members. */
+  /** Runs when no linked node is in a mesh. Dials the seeds and the addresses of the last known members. */
   #seek(nowMs: number): void {
     const { pool } = this.#mesh
     if (!this.isLinking && !this.#isCutOff) {
@@ -223,7 +227,7 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     for (const { address } of this.#followed?.members.values() ?? []) pool.meet(address)
   }
 
-  /** In a suspended virtual machine the monotonic clock stands still, so the wall clock counts too. */
+  /** Detects resumption from a freeze. Also checks the wall clock, because the monotonic clock stops in a suspended VM. */
   #noticeThaw(): boolean {
     const { clock, pool } = this.#mesh
     const nowMs = clock.monotonicMs()
@@ -241,7 +245,7 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     return true
   }
 
-  /** The link is not closed at once, because replies may have arrived on it during the freeze. */
+  /** Pings the link rather than closing it immediately, because replies may have arrived during the freeze. */
   #prove(link: Link, waitMs: number): void {
     const { id } = link.peer
     let hasReply = false

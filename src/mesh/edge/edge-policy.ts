@@ -1,5 +1,5 @@
 /**
- * Edge policy: what a data node allows its edge nodes. They run next to applications, so they get the limits of clients.
+ * The limits that a data node applies to edge nodes. They run alongside applications, so they are limited like clients.
  */
 import { shareOf } from '../../config/index.ts'
 import { BROUGHT_BYTES_MAX } from '../../routing/internal-commands/fetch-keys.ts'
@@ -7,14 +7,14 @@ import type { NodeState } from '../../session/node-state.ts'
 import { frameBytesMax } from '../../transport/frame.ts'
 import type { EdgePolicy } from '../../transport/link-ports.ts'
 
-/** For what travels with the requests of a frame: their headers, the rules of their user, and watched keys. */
+/** Allowance for a frame's metadata: request headers, the user's ACL rules, and watched keys. */
 const OVERHEAD_BYTES = 4 * 2 ** 20
 const INPUT_BYTES_MAX = 2 ** 31
 
 export function edgePolicyOf({ config, users }: NodeState): EdgePolicy {
   return {
     refusalOf(edgeUser) {
-      // The files of a node that starts may name a user that was deleted since.
+      // A starting node's files may still list a user that has since been deleted.
       if (!users.isKnown) return 'starting'
       return users.ofEdgeKey(edgeUser).isOn ? undefined : 'user'
     },

@@ -1,6 +1,6 @@
 /**
- * Member list [Data + rule]: what a data node tells its edge nodes about the mesh, and which of several lists an edge node
- * follows. A list only says where to send requests. A wrong one costs time, but no consistency: each primary checks its own role.
+ * The member list that data nodes send to edge nodes, and the choice between conflicting lists. A list is only a
+ * routing hint. A wrong one adds latency but cannot break consistency, because each primary checks its own role.
  */
 import {
   areFields,
@@ -17,7 +17,7 @@ import {
 } from '../../../gossip/index.ts'
 
 export interface ListedMember extends StateMember, MemberRecord {
-  /** What the sender believes of the member (peer-status.ts). */
+  /** The sender's view of the member (peer-status.ts). */
   readonly mayHold: boolean
   readonly mayBePrimary: boolean
 }
@@ -30,7 +30,7 @@ export interface PlacementRules {
 }
 
 export interface MemberList extends PlacementRules {
-  /** Empty: the sender is in no mesh. */
+  /** Empty if the sender is not in a mesh. */
   readonly members: ReadonlyMap<string, ListedMember>
   /** Equal for lists that lead to the same primaries. */
   readonly routing: string
@@ -57,7 +57,7 @@ export function encodeMembers(members: readonly ListedMember[]): Buffer {
   return Buffer.from(JSON.stringify(plain))
 }
 
-/** Undefined: malformed. */
+/** Returns undefined if the list is malformed. */
 export function decodeMemberList(rules: PlacementRules, body: Buffer): MemberList | undefined {
   let plain: unknown
   try {
@@ -84,7 +84,10 @@ function isMember(value: Record<string, unknown> | null): boolean {
   return areFields(Object.values(CHECKS), values)
 }
 
-/** The list on which most senders agree: in a split that of the larger side. In a tie, the first with most serving members. */
+/**
+ * Picks the list that most senders agree on, which in a partition is the larger side's. Ties go to the first list with
+ * the most serving members.
+ */
 export function bestOf(lists: Iterable<MemberList>): MemberList | undefined {
   const usable = [...lists].filter(({ members }) => members.size > 0)
   const votes = new Map<string, number>()

@@ -1,6 +1,6 @@
 /**
- * Agent requests [Table]: what one node may ask another on behalf of an operator, with the schemas of request and reply. They
- * are rare, so they travel as JSON, in the verb `manage`.
+ * The management requests that nodes send each other on behalf of an operator, with their request and reply schemas.
+ * They are rare, so they are sent as JSON in the `manage` verb.
  */
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -16,7 +16,7 @@ const DEPARTURE = object({ from: text(), timeoutSeconds: HANDOVER_TIMEOUT })
 const SLOT_SCOPE = object({}, { slot: between(0, SLOT_COUNT - 1, 'Default: all slots.') })
 const HANDOVER = object({ timeoutSeconds: number() })
 
-/** An `admin` request changes something. The other kinds only read, and only `data` reads keys. */
+/** Only `admin` requests change state. Of the read-only kinds, only `data` accesses keys. */
 export const AGENT_REQUESTS = {
   report: {
     kind: 'figures',

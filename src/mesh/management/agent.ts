@@ -1,6 +1,6 @@
 /**
- * Agent [Machine]: answers management requests about this node, whether they come from its own HTTP port or from a peer. No
- * answer takes longer with more keys.
+ * Handles management requests about this node, from its own HTTP port or from a peer. The cost of each request is
+ * independent of the number of keys.
  */
 
 import { Buffer } from 'node:buffer'
@@ -43,7 +43,7 @@ export class Agent implements AgentMethods {
   readonly #latency = new RecentLatency()
   readonly #sizes: KeySizeWalk
 
-  /** `mesh`: undefined on a single node. */
+  /** `mesh` is undefined on a standalone node. */
   constructor(node: NodeState, mesh: ManagedMesh | undefined, clock: Clock) {
     this.#node = node
     this.#sizes = new KeySizeWalk(node, clock)
@@ -106,7 +106,7 @@ export class Agent implements AgentMethods {
   copy({ database, key }: InputOf<'copy'>): KeyCopy {
     const { ports, space } = this.#node
     const found = new KeyState(space)
-    // A lookup would remove an expired key, and an operator's question must change nothing.
+    // A normal lookup would remove an expired key, and an operator's query must have no side effects.
     space.ignoresExpiry = true
     found.look(space.databaseMap[database]!, Buffer.from(key, 'latin1'), 0, key.length)
     space.ignoresExpiry = false
@@ -287,8 +287,8 @@ interface Reading {
 }
 
 /**
- * Percentiles of the last seconds, from a histogram that counts since the start. It keeps copies of the histogram only when it is
- * read. So the first reading reaches back to the start, or to an earlier reading.
+ * Computes recent percentiles from a cumulative histogram. Snapshots are taken only on read, so the first reading after
+ * a gap covers the time since startup or an earlier reading.
  */
 export class RecentLatency {
   #older: Reading = { uptimeMs: 0 }

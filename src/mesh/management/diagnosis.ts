@@ -1,6 +1,6 @@
 /**
- * Diagnosis [Table]: the checks of `hypercache doctor` that judge a checkup. Each finds problems, with advice, or says what it has
- * found in order. Counters since the start of a node give only warnings, because their cause may be over.
+ * The checks of `hypercache doctor`. Each reports either problems with advice, or a summary of what it verified.
+ * Cumulative counters produce only warnings, because their cause may have been resolved.
  */
 import { otherFactor, returnedAfterForget } from '../../log/member-sentences.ts'
 import { counted, lasted, listed } from '../../log/operator-log.ts'
@@ -15,9 +15,9 @@ type Trouble = readonly [level: 'warning' | 'problem', text: string, advice: str
 
 interface Check {
   readonly check: Finding['check']
-  /** Beside those of the verdict. */
+  /** Problems beyond those already in the mesh health. */
   readonly troubles: (checkup: Checkup, overview: Overview) => Iterable<Trouble>
-  /** Empty: there was nothing to check. */
+  /** The message if there are no problems. Empty if there was nothing to check. */
   readonly fine: (nodes: readonly Examined[], overview: Overview) => string
 }
 
@@ -139,7 +139,7 @@ function* placements(
       `The mesh is sharded, although it has no more nodes than copies. ${text}`,
       'After planned departures it returns to single-primary mode automatically, in spread-after seconds. After a failure, replace the node, or run hypercache placement together.',
     ]
-  // A restart of all nodes would forget the requests that hold the mesh together.
+  // A full restart would lose the record of the requests that keep the mesh in single-primary mode.
   if (placement.mode === 'auto' && placement.standbys.length > 0 && placement.requests.length > 0)
     yield ['warning', text, advice]
   for (const { facts, name } of withData(examined)) {
@@ -191,14 +191,14 @@ function* udp({ examined }: Checkup): Iterable<Trouble> {
     ]
 }
 
-/** Edge nodes use neither UDP nor the directives with which a mesh is founded. */
+/** Excludes edge nodes, which use neither UDP nor the bootstrap directives. */
 function withData(nodes: readonly Examined[]): Examined[] {
   return nodes.filter(({ virtualNodes }) => virtualNodes > 0)
 }
 
 /**
- * Compares with the median, so that a wrong clock is named even if it is the clock of the node that was asked. Unlike the verdict,
- * this covers edge nodes. Nodes that the verdict has named are left out.
+ * Compares clocks with the median, so a wrong one is identified even if it belongs to the queried node. Unlike the mesh
+ * health check, this covers edge nodes. Nodes already reported there are skipped.
  */
 function* clocks({ examined }: Checkup, { troubles }: Overview): Iterable<Trouble> {
   const reported = troubles.find(({ check }) => check === 'clocks')?.text ?? ''
@@ -322,7 +322,7 @@ function* refusals(
     yield ['warning', `Since startup, ${namesOf(refusing)} refused messages ${what}.`, advice]
 }
 
-/** Each node with the peers that its list lacks. Two nodes without data need no contact. */
+/** Yields each node with the peers missing from its list. Two edge nodes need no connection to each other. */
 function* missing(
   nodes: readonly Examined[],
   list: 'linkedTo' | 'probedBy',
@@ -344,9 +344,9 @@ function spreadMsOf(nodes: readonly Examined[]): number {
 }
 
 interface ClockReading {
-  /** Ahead of the clock of this node. */
+  /** How far the clock is ahead of this node's. */
   readonly offsetMs: number
-  /** Half of the round trip: the offset may be wrong by this much. */
+  /** Error bound of the offset: half the round-trip time. */
   readonly errorMs: number
 }
 
@@ -365,8 +365,9 @@ const PROBE_ROUNDS = 3
 const PAUSE_MS = 100
 
 /**
- * Collects what `hypercache doctor` judges. In several rounds all nodes send each other probes and read their clocks; then each
- * reports its facts. The first round only finds the nodes that know probes: others would log them as noise.
+ * Collects the data for `hypercache doctor`. For several rounds, all nodes probe each other and read their clocks; then
+ * each reports its facts. The first round only finds the nodes that support probes, since others would log them as
+ * invalid packets.
  */
 export function checkUp(management: Management, done: (checkup: Checkup) => void): void {
   const { clock, node } = management
@@ -390,7 +391,7 @@ export function checkUp(management: Management, done: (checkup: Checkup) => void
     const onReply = (id: string, reply: Reply<'probe'>): void => {
       const wallMs = outputOf(reply)?.wallMs
       const errorMs = (clock.monotonicMs() - sentMs) / 2
-      // A node that misses a round may have sent no probes, and must not be taken for one without UDP.
+      // A node that misses a round may have sent no probes, which must not be mistaken for blocked UDP.
       if (wallMs === undefined) clocks.delete(id)
       else if (round === 0 || errorMs < clocks.get(id)!.errorMs)
         clocks.set(id, { offsetMs: wallMs - (clock.wallMs() - errorMs), errorMs })

@@ -1,5 +1,5 @@
 /**
- * Key owners [Rule]: asks each owner of a key which version it has. Unlike a read, this repairs nothing and moves no value.
+ * Queries each owner of a key for its version. Unlike a read, this triggers no repair and transfers no value.
  */
 import type { Buffer } from 'node:buffer'
 import { listed } from '../../log/operator-log.ts'
@@ -9,7 +9,10 @@ import type { KeyCopy, KeyOwners } from './reports.ts'
 
 type Owners = KeyOwners['owners']
 
-/** A write may be in flight, so owners that differ are asked again after this time before any is reported as behind. */
+/**
+ * A write may be in flight, so if the owners differ, they are queried again after this delay before any is reported as
+ * behind.
+ */
 const REPLICATION_GRACE_MS = 250
 
 export function lookUpOwners(
@@ -37,7 +40,7 @@ export function lookUpOwners(
       ),
     )
   ask((first) => {
-    // Both answers are compared with this copy, so that a key that is written all the time does not look behind.
+    // Compare both rounds with this copy, so that a frequently written key does not appear to lag.
     const expected = newestCopy(first)
     const report = (owners: Owners): void =>
       done({ slot, explanation, ...diagnose(owners, expected), owners })

@@ -1,8 +1,8 @@
 /**
- * Key sizes [Machine]: finds the largest keys of this node, its streams, and the memory of each prefix, while an operator looks.
+ * Finds this node's largest keys and streams and the memory used per prefix. Runs only while an operator is polling.
  *
- * A random sample would miss the one huge key among ten million. So this is a walk over all keys that the node serves, in steps too
- * short for clients to notice. The walk follows the order of hashes: until it is complete, what it has seen is a random sample.
+ * Random sampling would miss one huge key among ten million, so this scans all keys that the node serves, in steps too
+ * short for clients to notice. The scan is in hash order, so a partial scan is a random sample.
  */
 import type { Buffer } from 'node:buffer'
 import { countAll, isServed } from '../../commands/keys/served-slots.ts'
@@ -20,12 +20,12 @@ const PREFIX_BYTES_MAX = 64
 const KEYS_PER_STEP = 128
 const SLOTS_PER_STEP = 512
 const STEP_GAP_MS = 1
-/** Above this load the walk leaves more time to the clients. */
+/** Above this load, the scan slows down. */
 const BUSY_OPS_PER_SECOND = 2000
 const BUSY_STEP_GAP_MS = 6
-/** The walk rests when nobody has looked for so long. A complete walk is reported for so long before the next one begins. */
+/** The scan pauses after this long without a poll. A complete result is also cached for this long. */
 const FRESH_MS = 10_000
-/** What a walk has seen before a longer rest says little about the keys of today. */
+/** Results are discarded after this long without a poll. */
 const STALE_MS = 60_000
 const [COLON, ZERO, NINE] = [58, 48, 57]
 
@@ -52,7 +52,7 @@ export class KeySizeWalk {
     this.#clock = clock
   }
 
-  /** The last complete walk, or else what the first one has seen so far. */
+  /** Returns the last complete scan, or the partial result of the first one. */
   look(): KeySizes {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs - this.#lookedMs > STALE_MS) [this.#walk, this.#complete] = [new Walk(), undefined]
@@ -65,7 +65,7 @@ export class KeySizeWalk {
   }
 
   readonly #step = (): void => {
-    // A long script or the loading of a disk has the keys for itself.
+    // A long script or a disk load has exclusive access to the keyspace.
     if (!this.#node.pause.isOn && this.#node.disk?.isLoading !== true) this.#visitSome(this.#walk)
     const nowMs = this.#clock.monotonicMs()
     const isComplete = this.#walk.slot === SLOT_COUNT
@@ -105,7 +105,7 @@ export class KeySizeWalk {
     if (TYPE_NAMES[entries.typeOf(ref)] === 'stream') this.#offer(streams, ref, bytes)
   }
 
-  /** Keeps the largest keys in `list`, the largest first. */
+  /** Keeps the largest keys in `list`, in descending order. */
   #offer(list: SizedKey[], ref: number, bytes: number): void {
     if (list.length === LISTED_MAX && bytes <= list[LISTED_MAX - 1]!.bytes) return
     const { space } = this.#node
@@ -118,7 +118,10 @@ export class KeySizeWalk {
   }
 }
 
-/** The name up to its first colon; up to the second one if the word between them has no digit, and so is hardly an id. */
+/**
+ * The key up to its first colon, or up to the second if the segment between them has no digits and so is probably not
+ * an id.
+ */
 export function prefixOf(bytes: Buffer, start: number, end: number): string {
   let prefixEnd = start
   for (let at = start; at < Math.min(end, start + PREFIX_BYTES_MAX); at++) {
@@ -132,7 +135,7 @@ export function prefixOf(bytes: Buffer, start: number, end: number): string {
   return bytes.toString('latin1', start, prefixEnd)
 }
 
-/** The sums of a walk that is not complete are projected to all keys. */
+/** The sums of a partial scan are extrapolated to all keys. */
 function sizesOf({ keysVisited, largest, prefixes, streams }: Walk, keyCount: number): KeySizes {
   const projected = (part: number): number => Math.round((part * keyCount) / keysVisited)
   return {

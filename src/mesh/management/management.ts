@@ -1,6 +1,6 @@
 /**
- * Management [Machine]: asks the agent of any node: of this one directly, of the others over the bus. So an operator needs to
- * reach only one node. A slow node delays an answer once; then it gets no more questions until it has replied.
+ * Sends management requests to any node's agent, locally or over the bus, so an operator needs to reach only one node.
+ * A slow node delays only one query: further read-only requests skip it until that one completes.
  */
 import { Buffer } from 'node:buffer'
 import type { Clock } from '../../scheduling/clock.ts'
@@ -16,12 +16,18 @@ import {
 } from './agent-requests.ts'
 import { readJson, type Schema } from './schema.ts'
 
-/** `silent`: no reply in time, or the node runs a long script. `unsupported`: its version does not know the request. */
+/**
+ * `silent` means a timeout, or that the node is running a long script. `unsupported` means its version does not know
+ * the request.
+ */
 export type Reply<Name extends RequestName> = OutputOf<Name> | 'silent' | 'unsupported'
 export type Replies<Name extends RequestName> = ReadonlyMap<string, Reply<Name>>
 
 const QUESTION_MS = 1000
-/** Also the deadline on the link. Shorter ones would let an operator's questions open the circuit breaker for clients. */
+/**
+ * Also the link deadline for all management requests. A shorter one would let an operator's queries trip the circuit
+ * breaker for clients.
+ */
 const ADMIN_MS = 5000
 
 export class Management {
@@ -31,7 +37,7 @@ export class Management {
   readonly #agent: AgentMethods
   readonly #overdue = new Set<string>()
 
-  /** `mesh`: undefined on a single node. The timers of `clock` must run during a long script too. */
+  /** `mesh` is undefined on a standalone node. The timers of `clock` must keep running during a long script. */
   constructor(node: NodeState, mesh: ManagedMesh | undefined, clock: Clock) {
     this.node = node
     this.clock = clock
@@ -48,7 +54,7 @@ export class Management {
     })
   }
 
-  /** Calls `done` once, perhaps before it returns. */
+  /** Calls `done` exactly once, possibly synchronously. */
   request<Name extends RequestName>(
     id: string,
     name: Name,
@@ -76,7 +82,7 @@ export class Management {
     })
   }
 
-  /** Asks these nodes at the same time. `onReply` sees each reply when it arrives. */
+  /** Queries the nodes in parallel. `onReply` is called for each reply as it arrives. */
   requestAll<Name extends RequestName>(
     nodes: readonly { readonly id: string }[],
     name: Name,
@@ -94,7 +100,7 @@ export class Management {
     }
   }
 
-  /** The agreed state carries this too, but a node that is in no mesh at the moment has none. */
+  /** Gossip's agreed state also propagates this, but does not reach a node that is currently outside the mesh. */
   forgetEverywhere(id: string, done: () => void): void {
     const ids = [this.node.mesh.selfId, ...(this.#mesh?.members.reachableIds ?? [])]
     this.requestAll(

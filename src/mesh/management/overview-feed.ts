@@ -1,6 +1,6 @@
 /**
- * Overview feed [Machine]: gathers the reports of all nodes for those who ask or watch. They all share one gathering, so the
- * load on the mesh does not grow with their number. While nobody asks, nothing runs.
+ * Collects all nodes' reports for overview requests and event streams. Concurrent callers share one collection, so the
+ * load on the mesh does not grow with their number. Nothing runs while there are none.
  */
 import type { Management } from './management.ts'
 import { overviewOf } from './overview.ts'
@@ -13,7 +13,7 @@ export class OverviewFeed {
   readonly #management: Management
   readonly #watchers = new Set<(json: string) => void>()
   #waiting: ((overview: Overview) => void)[] = []
-  /** A gathering runs, or the rest after it. */
+  /** True during a collection and the cooldown after it. */
   #isBusy = false
   #isWatched = false
 
@@ -21,13 +21,13 @@ export class OverviewFeed {
     this.#management = management
   }
 
-  /** The gathering begins after this call, so the overview shows the effect of every command that was confirmed before. */
+  /** The collection starts after this call, so the overview reflects every previously acknowledged command. */
   next(done: (overview: Overview) => void): void {
     this.#waiting.push(done)
     this.#gather()
   }
 
-  /** Sends an overview now and then each second, until the returned function is called. */
+  /** Sends an overview immediately and then every second, until the returned function is called. */
   watch(send: (json: string) => void): () => void {
     this.#watchers.add(send)
     if (this.#isWatched) this.next((overview) => this.#watchers.has(send) && send(JSON.stringify(overview)))
@@ -51,7 +51,8 @@ export class OverviewFeed {
     const waiting = this.#waiting
     this.#waiting = []
     this.#isBusy = true
-    // During a long script this node reads no replies, and would blame its peers. Their states then come from gossip.
+    // During a long script this node reads no replies and would report its peers as slow, so use their gossip states
+    // instead.
     const others = node.pause.isOn
       ? []
       : [...node.mesh.nodes().map(({ id }) => id), ...node.mesh.situation().peerIds]

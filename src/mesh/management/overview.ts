@@ -1,6 +1,6 @@
 /**
- * Overview [Rule]: joins what this node knows of the members with their own reports: one plain state for each node, and one for
- * the mesh.
+ * Builds the overview: combines this node's view of the members with their own reports into one state per node and one
+ * for the mesh.
  */
 import { splitAddress } from '../../../gossip/index.ts'
 import { BUS_OFFSET } from '../../config/ports.ts'
@@ -20,7 +20,7 @@ const STATE_OF_STATUS: Readonly<Record<string, NodeOverview['state']>> = {
   exiting: 'draining',
 }
 
-/** By name, with node-2 before node-10. */
+/** Returns the members in natural name order (node-2 before node-10). */
 export function membersOf(mesh: MeshInterface): Member[] {
   const members = mesh.nodes().map(memberOf)
   for (const { first, last, owners } of mesh.ranges()) {
@@ -67,7 +67,7 @@ export function overviewOf({ config, mesh, ports }: NodeState, reports: Replies<
   })
   const situation = mesh.situation()
   const judged = nodes.map((node) => ({ ...node, condition: outputOf(reports.get(node.id))?.condition }))
-  // A node that has just started knows nothing of its mesh: a former member may be the one that waits.
+  // A node that has just started knows nothing about its mesh, so include the nodes that its peers are waiting for.
   const ofPeers = situation.peerIds.flatMap((id) => outputOf(reports.get(id))?.condition.awaited ?? [])
   const verdict = verdictOf({ ...situation, awaited: [...situation.awaited, ...ofPeers] }, judged)
   const placement = mesh.placement()
@@ -119,7 +119,7 @@ function lostNode({ address, id, name }: Situation['lost'][number]): NodeOvervie
   }
 }
 
-/** Why keys could be lost or become unavailable if this node left now; undefined: it may leave. */
+/** Returns why keys could be lost or become unavailable if the node left now, or undefined if it is safe. */
 export function riskOfLeaving(
   { nodes }: Overview,
   { id, name, virtualNodes }: NodeOverview,
@@ -135,7 +135,7 @@ export function riskOfLeaving(
   return undefined
 }
 
-/** Why the mesh should not change to this replication factor now; undefined: it may. */
+/** Returns why the mesh should not change to this replication factor now, or undefined if it is safe. */
 export function riskOfFactor(
   { nodes, replicationFactor, state }: Overview,
   factor: number,

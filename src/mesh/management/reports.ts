@@ -1,6 +1,6 @@
 /**
- * Reports [Data]: what a node reports about itself, and what any node reports about the whole mesh: to the web page, to the
- * command line and to programs. Nodes of different versions exchange these values, so a field that is added must be optional.
+ * Schemas of the node and mesh reports used by the web page, the CLI and API clients. Nodes of different versions
+ * exchange them, so new fields must be optional.
  */
 import { PHASES } from '../../placement/epoch.ts'
 import { PLACEMENT_MODES } from '../../session/mesh-interface.ts'
@@ -64,7 +64,7 @@ const OTHER_MESH = orNull(
 
 const AWAITED = object(NODE_NAME, { isEmpty: flag('It is back, but without its data.') })
 
-/** What only the node itself knows, for the verdict. */
+/** Node-local inputs to the mesh health check. */
 export const NODE_CONDITION = object({
   fingerprint: text("Refers to the node's current placement."),
   isRecovering: flag(),
@@ -241,7 +241,7 @@ export const DEPARTURE = object({
   timeoutSeconds: number('The time that is left for the handover.'),
 })
 
-/** The answer to an admin command for all nodes that store data. */
+/** The response to an admin command that is broadcast to all data nodes. */
 export function confirmationsOf<Result>(result: Schema<Result>) {
   return object({
     nodes: listOf(

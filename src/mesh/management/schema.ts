@@ -1,6 +1,6 @@
 /**
- * Schema [Rule]: a small part of JSON Schema, with TypeScript types. One declaration gives the type of a value, its entry in the
- * OpenAPI document, and the check of what a peer or an operator has sent.
+ * A subset of JSON Schema with TypeScript type inference. One declaration provides a value's type, its OpenAPI
+ * description, and the validation of input from peers and operators.
  */
 export interface Schema<Value = unknown> {
   readonly type?: 'string' | 'number' | 'integer' | 'boolean' | 'array' | 'object' | 'null'
@@ -13,7 +13,7 @@ export interface Schema<Value = unknown> {
   readonly required?: readonly string[]
   readonly additionalProperties?: Schema | false
   readonly anyOf?: readonly Schema[]
-  /** Never present: it carries the type. */
+  /** Phantom field that carries the type. Never set. */
   readonly value?: Value
 }
 
@@ -54,12 +54,12 @@ export function object<Required extends Fields, Optional extends Fields = Record
   return { type: 'object', properties: { ...required, ...optional }, required: Object.keys(required) }
 }
 
-/** Refuses other fields: in an operator's request they are typing mistakes. */
+/** Refuses unknown fields, which in an operator's request are typos. */
 export function closed<Value>(schema: Schema<Value>): Schema<Value> {
   return { ...schema, additionalProperties: false }
 }
 
-/** The first thing that is wrong with the value, as a sentence about `name`; undefined: the value fits. */
+/** Returns the first validation error as a message about `name`, or undefined if the value is valid. */
 export function mismatchOf(schema: Schema, value: unknown, name: string): string | undefined {
   const { anyOf, items, maximum = Number.MAX_VALUE, minimum = -Number.MAX_VALUE, type } = schema
   if (anyOf !== undefined) {
@@ -93,7 +93,7 @@ function hasType(value: unknown, type: string): boolean {
   return type === (Array.isArray(value) ? 'array' : typeof value)
 }
 
-/** Undefined: the text is no JSON, or does not fit the schema. */
+/** Returns undefined if the text is not valid JSON or does not match the schema. */
 export function readJson<Value>(schema: Schema<Value>, json: string): Value | undefined {
   let value: unknown
   try {

@@ -1,4 +1,6 @@
-/** What operators see of the scrub: the progress and result of a deep repair at one node, and the text for a mismatch. */
+/**
+ * Operator-facing scrub reports: the progress and result of a node's deep repair, and mismatch messages.
+ */
 import { quoteWord } from '../../config/words.ts'
 import { listed } from '../../log/operator-log.ts'
 import { MISMATCH_RESULTS, type Mismatch } from '../../replication/scrub/scrub-pass.ts'
@@ -97,7 +99,7 @@ export function mismatchText({ database, key, nodes, refusal, result, savedAs }:
   }
 }
 
-/** Not an event of the mesh: readers of those may not see the names of keys. */
+/** Logged directly rather than as a mesh event, because users who can read events may not be allowed to see key names. */
 export function logMismatch(node: NodeState, mismatch: Mismatch): void {
   const report = mismatchReportOf(node, mismatch)
   const fields = { result: report.result, slot: mismatch.name.slot, nodes: report.nodes }

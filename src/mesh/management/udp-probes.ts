@@ -1,8 +1,8 @@
 /**
- * UDP probes [Machine]: datagrams that show `hypercache doctor` between which nodes UDP works. Gossip cannot show that, because
- * it falls back on TCP and on other nodes. A probe gets no reply and changes only the diagnosis, so a replay does no harm.
+ * UDP probes, which `hypercache doctor` uses to test connectivity between nodes. Gossip cannot show this, because it
+ * falls back to TCP and indirect probes. A probe gets no reply and affects only the diagnosis, so replays are harmless.
  *
- *   "probe from " | id of the sender
+ *   "probe from " | sender id
  */
 import { Buffer } from 'node:buffer'
 import type { GossipPorts } from '../../../gossip/index.ts'
@@ -14,7 +14,7 @@ const PROBE_BYTES = PREFIX.length + 40
 export class UdpProbes {
   readonly #mesh: MeshParts
   readonly #ports: Pick<GossipPorts, 'sendDatagram'>
-  /** Holds only peers, so strangers cannot fill it. */
+  /** Tracks only known peers, so unknown senders cannot grow it. */
   readonly #heardMs = new Map<string, number>()
 
   constructor(mesh: MeshParts, ports: Pick<GossipPorts, 'sendDatagram'>) {
@@ -28,7 +28,7 @@ export class UdpProbes {
       if (ids.has(id)) this.#ports.sendDatagram(record.address, probe)
   }
 
-  /** False: the datagram is no probe. */
+  /** Returns false if the datagram is not a probe. */
   onDatagram(bytes: Uint8Array): boolean {
     const text = bytes.length === PROBE_BYTES ? String.fromCharCode(...bytes) : ''
     if (!text.startsWith(PREFIX)) return false

@@ -1,5 +1,5 @@
 /**
- * Usage [Rule]: joins what the nodes report about their keys and their last hour into one report for the mesh.
+ * Merges the nodes' top-key reports and one-hour histories into mesh-wide reports.
  */
 import { COUNTERS, type HistoryPoint } from '../../session/history.ts'
 import { costOf, identityOf } from '../../session/hot-keys.ts'
@@ -8,7 +8,7 @@ import { LISTED_MAX } from './key-sizes.ts'
 import { outputOf, type Replies } from './management.ts'
 import type { Member, Top } from './reports.ts'
 
-/** Items with the same id become one: the first, with the sums of the named fields. */
+/** Merges items with the same id, summing the named fields and taking the rest from the first item. */
 function summed<Item extends Record<Name, number>, Name extends string>(
   items: readonly Item[],
   idOf: (item: Item) => string | number,
@@ -58,7 +58,7 @@ export function topOf(members: readonly Member[], replies: Replies<'top'>): Top 
   }
 }
 
-/** A node that has restarted lacks its old points. So the number of keys comes from the copies of the others. */
+/** A restarted node has no old points, so the key count is extrapolated from the slots of the nodes that do. */
 export function historyOf(members: readonly Member[], replies: Replies<'history'>): HistoryPoint[] {
   const all = members.flatMap(({ id, slotsOwned }) =>
     (outputOf(replies.get(id))?.points ?? []).map((point) => ({ ...point, slotsOwned })),

@@ -1,11 +1,11 @@
 /**
- * Verdict [Table]: the one rule by which `status`, `doctor`, the page and CLUSTER INFO judge a mesh.
+ * Computes the mesh health shown by `status`, `doctor`, the web page and CLUSTER INFO.
  *
  *   down       (red)      some slot is not served, or there are two meshes
- *   degraded   (yellow)   all keys are served, but one more failure would stop some, or a node needs attention
- *   ok         (green)    every key answers, and any one node may fail
+ *   degraded   (yellow)   all keys are served, but one more failure would cause an outage, or a node needs attention
+ *   ok         (green)    all keys are served, and any one node may fail
  *
- * Red needs only what this node knows by itself. The reports of the nodes add the causes, and most of yellow.
+ * `down` can be determined from local state alone. The nodes' reports add the causes and most `degraded` conditions.
  */
 import { differingDirectives } from '../../config/index.ts'
 import { counted, lasted, listed } from '../../log/operator-log.ts'
@@ -18,7 +18,7 @@ export interface JudgedNode extends Pick<NodeOverview, 'name' | 'state' | 'virtu
 }
 
 interface Mesh extends Situation {
-  /** Those that store data. Nodes without data may be frozen or away at any time. */
+  /** Data nodes only. Edge nodes may be frozen or unreachable at any time. */
   readonly nodes: readonly JudgedNode[]
 }
 
@@ -52,11 +52,11 @@ const RULES: readonly Rule[] = [
 
 export const MOVING = 'Slots are being rebalanced.'
 
-/** Keys and locks expire by the clock of their primary, so after a failover they end early or late by the skew. */
+/** Keys and locks expire by their primary's clock, so after a failover they expire early or late by the skew. */
 export const SKEW_MS_MAX = 1000
 export const SET_CLOCKS = 'Run NTP on all machines: keys expire by the clock of their primary.'
 
-/** Limits that follow the memory of a container differ a little. */
+/** Tolerance for limits derived from container memory, which differ slightly. */
 const LIMITS_RATIO_MAX = 1.25
 
 export function verdictOf(
@@ -232,7 +232,7 @@ function slowDisks({ nodes }: Mesh): Text | undefined {
   }
 }
 
-/** Every key has a copy on several nodes, so the node with the least room for its share limits all. */
+/** Every key is replicated on several nodes, so the node with the least memory per virtual node limits the whole mesh. */
 function unequalLimits({ nodes }: Mesh): Text | undefined {
   const roomOf = ({ figures, virtualNodes }: JudgedNode): number =>
     figures!.maxBytes / virtualNodes || Number.MAX_SAFE_INTEGER

@@ -1,8 +1,8 @@
 /**
- * Fanout spans [Machine]: the spans of replicated writes. `ReplicaFanout` at the primary lasts from the first effect of a request
- * until every replica has acknowledged, refused or missed the batch. Each replica adds a child `ReplicaApply`.
+ * Tracing spans for replicated writes. The primary's `ReplicaFanout` span lasts from a request's first effect until
+ * every replica has acknowledged, refused or missed the batch. Each replica adds a `ReplicaApply` child span.
  *
- * While tracing is on, effects pass this object on their way to the batches: so it learns which batches a request writes to.
+ * While tracing is on, effects are routed through this object so that it can see which batches a request writes to.
  */
 import type { Batch } from '../../replication/writes/batch.ts'
 import type { Batches } from '../../replication/writes/batches.ts'
@@ -15,7 +15,7 @@ export class FanoutSpans implements EffectRoute {
   readonly #spans: Spans
   readonly #contexts: FrameContexts
   readonly #batches: Batches
-  /** By the number of the batch, then by the span of the request. */
+  /** Keyed by batch number, then by request span. */
   readonly #fanouts = new Map<number, Map<Span, Span>>()
 
   constructor(spans: Spans, contexts: FrameContexts, batches: Batches) {
@@ -42,7 +42,7 @@ export class FanoutSpans implements EffectRoute {
     this.#contexts.send(peerId, batch, new Map(contexts.entries()))
   }
 
-  /** At a replica. The caller ends the spans. */
+  /** Starts the replica-side spans. The caller must end them. */
   beforeApply(peerId: string, batch: number): readonly Span[] | undefined {
     const contexts = this.#contexts.take(peerId, batch)
     if (contexts === undefined) return undefined

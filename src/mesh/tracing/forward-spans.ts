@@ -1,6 +1,6 @@
 /**
- * Forward spans [Machine]: the spans of forwarded requests. `Forward` at the coordinator lasts for one attempt. Its child
- * `Execute` at the primary lasts from the arrival of the frame until the replies leave.
+ * Tracing spans for forwarded requests. The coordinator's `Forward` span covers one attempt. Its child on the primary,
+ * `Execute`, lasts from the frame's arrival until the replies are sent.
  */
 
 import { EARLY_BYTES, earlyOf, frameNumberOf, replyEndsOf } from '../../routing/forwarding/forward-codec.ts'
@@ -77,7 +77,7 @@ class TracedFrame implements FrameTracer {
   }
 }
 
-/** Reads a copy of the beginning, because the reply has yet to leave. */
+/** Works on a copy of the reply's prefix, because the reply has not been sent yet and must not be modified. */
 function errorOrSignalOf(reply: Buffer): string | undefined {
   const beginning = Buffer.from(reply.subarray(0, 32))
   takeSignal(beginning)

@@ -1,8 +1,8 @@
 /**
- * Frame contexts [Machine]: carries trace contexts to a peer, in a frame of their own just before the frame that they belong to.
- * So frames of requests and effects keep their format, and a lost or malformed context costs only a span.
+ * Propagates trace contexts to a peer in a separate frame, sent just before the frame they describe. Request and effect
+ * frames therefore keep their format, and a lost or malformed context only loses a span.
  *
- *   field: the number of the frame that follows      body: { u32 index of the request | traceparent, 55 characters }*
+ *   field: number of the following frame      body: { u32 request index | traceparent, 55 characters }*
  */
 import { OPEN_SPANS_MAX } from '../../tracing/spans.ts'
 import { isSampled, parseTraceparent, type Traceparent } from '../../tracing/traceparent.ts'
@@ -11,7 +11,7 @@ import type { Pool } from '../../transport/pool.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import type { VerbRow } from '../../transport/verbs.ts'
 
-/** By the index of the request. */
+/** Keyed by request index. */
 export type Contexts = ReadonlyMap<number, Traceparent>
 
 const INDEX_BYTES = 4
@@ -31,7 +31,7 @@ export class FrameContexts {
     })
   }
 
-  /** Nodes with tracing off get nothing. */
+  /** Does nothing if the peer has tracing disabled. */
   send(peerId: string, number: number, contexts: Contexts): void {
     const link = this.#pool.to(peerId)
     if (link?.peer.isTracing) link.send(this.#verb, [number], encode(contexts))

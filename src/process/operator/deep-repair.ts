@@ -1,6 +1,7 @@
 /**
- * `hypercache repair --deep`: lets every primary compare the values of its keys with the replicas, waits for all of them, and
- * says what was found and done. It succeeds only if every key was compared at all its owners, and no copies differ any more.
+ * Implements `hypercache repair --deep`: has every primary compare its values with its replicas, waits for them to
+ * finish, and reports the results. It only succeeds if every key was compared on all its owners and no differences
+ * remain.
  */
 import { counted, listed } from '../../log/operator-log.ts'
 import { AGENT_REQUESTS } from '../../mesh/management/agent-requests.ts'
@@ -37,7 +38,7 @@ async function compareValues({ api, flags, terminal }: Invocation): Promise<Resu
     for (const [node, heardMs] of working) {
       const status = statuses.nodes.find(({ id }) => id === node.id)?.result
       if (!status && performance.now() - heardMs < SILENT_MS_MAX) continue
-      // Another run means that the node has restarted, or that another command has replaced this one.
+      // A different run id means that the node restarted, or that another command superseded this one.
       const run = status?.run?.id === node.result!.id ? status.run : undefined
       if (run === undefined) missed.push(node.name)
       else runs.set(node.id, run)

@@ -1,6 +1,7 @@
 /**
- * Doctor [Adapter]: `hypercache doctor`. The nodes check each other (mesh/management/diagnosis.ts). This file adds what only the
- * operator's machine can check: whether it reaches each node, and before a start, whether ports are free and seeds answer.
+ * Implements `hypercache doctor`. The nodes check each other (mesh/management/diagnosis.ts). This file adds the checks
+ * that must run on the operator's machine: whether it can reach each node and, before startup, whether the ports are
+ * free and the seeds respond.
  */
 import { createSocket } from 'node:dgram'
 import { lookup } from 'node:dns/promises'
@@ -45,7 +46,7 @@ async function checkMesh(api: NodeApi): Promise<readonly Finding[]> {
   return [...own, ...findings]
 }
 
-/** Only warnings, because a firewall may keep this machine out on purpose. */
+/** Only produces warnings, because a firewall may be blocking this machine on purpose. */
 async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
   const { id, name } = member
   const [port, httpPort] = [

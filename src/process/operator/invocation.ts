@@ -1,6 +1,6 @@
 /**
- * Invocation [Rule]: reads the words of an operator command. Directives count as for `hypercache start`, so the file or the
- * environment of a node tells the command its port and its token.
+ * Parses the arguments of an operator command. Directives are resolved as for `hypercache start`, so the port and token
+ * can come from a node's config file or environment.
  */
 import { joinAddress } from '../../../gossip/index.ts'
 import { type Config, loadConfig, type Sources } from '../../config/index.ts'
@@ -9,7 +9,7 @@ import { bindHosts } from '../bind-hosts.ts'
 import { COMMANDS, type CommandName, type CommandRow, usageOf } from '../command-table.ts'
 import { EXIT, Failure, NodeApi } from './node-api.ts'
 
-/** The surroundings of a command. Results go to `out`; progress and errors go to `err`. */
+/** A command's environment and output streams. Results go to `out`, progress and errors to `err`. */
 export interface Terminal extends Pick<Sources, 'environment' | 'readFile'> {
   readonly out: Output
   readonly err: Output
@@ -24,7 +24,7 @@ export interface Invocation {
   readonly api: NodeApi
   readonly config: Config
   readonly operand: string
-  /** By name without dashes. A flag without a value has the empty text. */
+  /** Keyed by name without dashes. A flag without a value maps to the empty string. */
   readonly flags: ReadonlyMap<string, string>
   readonly terminal: Terminal
 }
@@ -36,7 +36,7 @@ export interface Result {
   readonly isOk: boolean
 }
 
-/** The most access first. */
+/** Ordered from most to least privileged. */
 const TOKENS = ['http-admin-token', 'requirepass', 'http-token', 'http-read-token'] as const
 
 export function readInvocation(
@@ -60,7 +60,7 @@ export function readInvocation(
   return { api, config, terminal, operand: operands[0] ?? '', flags: new Map([...own, ...switches]) }
 }
 
-/** Operands may stand anywhere; after `--` every word is one. */
+/** Operands may appear anywhere. Every argument after `--` is an operand. */
 function sorted(words: readonly string[], switchNames: readonly string[]) {
   const [argv, operands, switches] = [[] as string[], [] as string[], new Map<string, string>()]
   const end = words.includes('--') ? words.indexOf('--') : words.length
@@ -87,7 +87,7 @@ function urlOf(config: Config, own: ReadonlyMap<string, string>): string {
   )
 }
 
-/** Where this machine reaches a node with this configuration. */
+/** Returns the local address of a node with this configuration. */
 export function localHostOf(config: Config): string {
   const bound = bindHosts(config.words('bind'))[0] ?? '0.0.0.0'
   return { '0.0.0.0': '127.0.0.1', '::': '::1' }[bound] ?? bound

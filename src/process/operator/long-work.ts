@@ -1,6 +1,7 @@
 /**
- * Long work [Adapter]: `hypercache repair`, `drain`, `dissolve` and `replication-factor`: send the command, then follow the overview until the work is
- * done. The nodes do the work, so it goes on if the command is interrupted.
+ * Implements the long-running commands `hypercache repair`, `drain`, `dissolve`, `replication-factor` and `placement`.
+ * Each sends its request and then polls the mesh overview until the work is done. The work runs on the nodes, so it
+ * continues if the command is interrupted.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { counted, listed } from '../../log/operator-log.ts'
@@ -20,11 +21,11 @@ import { printable } from './views.ts'
 
 const LOOK_MS = 200
 const STALLED_MS = 120_000
-/** A log gets fewer lines than a terminal, where each replaces the one before. */
+/** Progress interval when the output is not a terminal. On a terminal, each line overwrites the previous one. */
 const LOG_EVERY_MS = 2000
 const ERASE_LINE = '\r\x1b[K'
 
-/** `look` returns the progress as a sentence, or the result. */
+/** Calls `poll` until it returns a result, displaying the progress messages it returns in the meantime. */
 export async function follow(err: Output, look: () => Promise<string | Result>): Promise<Result> {
   let [last, changedMs, shownMs] = ['', 0, Number.NEGATIVE_INFINITY]
   try {
@@ -70,7 +71,7 @@ export async function repair({ api, flags, terminal }: Invocation): Promise<Resu
       sumOf([...working], ({ id }) => latest.get(id)?.[name])
     if (working.size > 0)
       return `${counted(left('pending'), 'comparison')} left, ${counted(left('slotsLeft'), 'slot')} in progress, ${json.keysRepaired} sent`
-    // A node that has not joined its mesh has nobody to compare with, so nothing fails there.
+    // A node that has not joined its mesh has no peers to compare with, so it reports no failures.
     const isDown = overview.state === 'down'
     const isOk = json.failed + missed.length === 0 && !isDown
     const lines = [
@@ -96,7 +97,7 @@ export async function drain({ api, flags, operand, terminal }: Invocation): Prom
   const path = flags.has('keep-running') ? '/cluster/leave' : '/cluster/drain'
   const { id, message, name, timeoutSeconds } = await api.request(path, DEPARTURE, input)
   terminal.err.write(`${printable(message)}\n`)
-  // The node cannot report that it has given up, because it stops then. So its last report before the timeout decides.
+  // The node exits on timeout and cannot report it, so the outcome is inferred from its last report before then.
   const lateMs = performance.now() + timeoutSeconds * 1000 - 3 * LOOK_MS
   let end = COMPLETE
   const resultOf = (isConfirmed: boolean, text: string): Result => ({
@@ -133,7 +134,7 @@ export function dissolveProgress(json: Overview, dissolvedId: string): string | 
   if (meshId === dissolvedId || otherMesh !== null)
     return `the nodes of mesh ${dissolvedId} have yet to leave it`
   const diagnosis = [summary, ...troubles.map(({ advice }) => advice)].join(' ')
-  // The nodes have come back without data. Only the operator knows whether their former disks still exist.
+  // The nodes came back without data. Only the operator knows whether their old disks still exist.
   if (awaited.length > 0 && awaited.every(({ isEmpty }) => isEmpty))
     return { json, text: `There is one mesh, but it needs a decision. ${diagnosis}`, isOk: false }
   if (state === 'down') return diagnosis
@@ -173,18 +174,18 @@ export async function placement({ api, flags, operand: mode, terminal }: Invocat
   })
 }
 
-/** How the handover has ended, if no later overview shows the node. */
+/** The outcome to report if the node appears in no later overview. */
 interface HandoverEnd {
   readonly what: string
-  /** Those that were not handed over. */
+  /** Number of slots that were not handed over. */
   readonly slots: number
 }
 
 const COMPLETE: HandoverEnd = { what: 'is drained', slots: 0 }
 
 /**
- * The mesh removes a node that dies during its handover just like one that has finished. But a node that has finished is never
- * silent while others still fetch its slots.
+ * The mesh removes a node that crashes during handover just like one that finished. The difference is that a node that
+ * finished is never unresponsive while others are still fetching its slots.
  */
 function handoverEndOf(before: HandoverEnd, { nodes }: Overview, id: string, isLate: boolean): HandoverEnd {
   const { figures, health, state } = nodes.find((node) => node.id === id) ?? {}
@@ -195,7 +196,7 @@ function handoverEndOf(before: HandoverEnd, { nodes }: Overview, id: string, isL
   return isLost && !isLate && slots > before.slots ? { what: 'failed', slots } : before
 }
 
-/** A node that will still answer when the drained node has stopped. */
+/** Finds a node that will still respond after the drained node has stopped. */
 async function observerOf(api: NodeApi, drained: string): Promise<NodeApi | undefined> {
   const others = (await api.overview()).nodes.filter(({ id, name }) => id !== drained && name !== drained)
   if (others.some(({ isSelf }) => isSelf)) return api
@@ -206,7 +207,7 @@ async function observerOf(api: NodeApi, drained: string): Promise<NodeApi | unde
   return undefined
 }
 
-/** Undefined: done. A drained node that serves has been started again by its supervisor. */
+/** Returns a progress message, or undefined when done. A drained node that is serving was restarted by its supervisor. */
 function drainProgress(overview: Overview, id: string): string | undefined {
   const { nodes, summary } = overview
   const node = nodes.find((one) => one.id === id)
@@ -227,12 +228,15 @@ function isMoving({ nodes, troubles }: Overview): boolean {
   return importingCountOf(nodes) > 0 || troubles.some(({ text }) => text === MOVING)
 }
 
-/** A slot that changes its primary is not served for a moment, and a slow node has not said what it has yet to fetch. */
+/**
+ * True if the overview is not yet conclusive: a slot is briefly unserved while its primary changes, and a slow node has
+ * not reported its pending imports.
+ */
 function isInFlux({ nodes, state }: Overview): boolean {
   return state === 'down' || nodes.some((node) => node.state === 'slow')
 }
 
-/** Text that is no number stays text: the node then refuses it, and says why. */
+/** Converts a numeric string to a number. Other strings are passed through for the node to reject with an explanation. */
 export function fieldOf(text: string | undefined): number | string | undefined {
   return /^\d+$/.test(text ?? '') ? Number(text) : text
 }

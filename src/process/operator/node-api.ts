@@ -1,6 +1,6 @@
 /**
- * Node API [Adapter]: the management routes of one node, as the command line calls them. Every failure becomes a sentence with
- * advice, and an exit code.
+ * The CLI's HTTP client for a node's management routes. Every failure is turned into an actionable message and an exit
+ * code.
  */
 import { Buffer } from 'node:buffer'
 import { request as httpRequest } from 'node:http'
@@ -14,7 +14,7 @@ export const EXIT = { ok: 0, trouble: 1, usage: 2, noAccess: 3 } as const
 
 export class Failure extends Error {
   readonly exitCode: number
-  /** The `code` of the node's refusal, or NO_ANSWER. */
+  /** The `code` from the node's error response, or a local one such as NO_ANSWER. */
   readonly code: string
 
   constructor(message: string, exitCode: number, code = '') {
@@ -33,13 +33,13 @@ const NO_TOKEN =
 
 export class NodeApi {
   readonly url: string
-  /** The operator gave a URL, perhaps of a proxy with TLS. The token must then go to no other address. */
+  /** True if the operator gave an explicit URL, possibly of a TLS proxy. The token must then not be sent anywhere else. */
   readonly isOnlyWay: boolean
   readonly #token: string
   readonly #config: Config
   readonly #deadlineMs: number
 
-  /** `config` names the files for HTTPS. */
+  /** `config` supplies the certificate files for HTTPS. */
   constructor(url: string, token: string, isOnlyWay: boolean, config: Config, deadlineMs = DEADLINE_MS) {
     this.#config = config
     this.#deadlineMs = deadlineMs
@@ -48,7 +48,7 @@ export class NodeApi {
     this.isOnlyWay = isOnlyWay
   }
 
-  /** A loopback address of a member means the machine of the node that has named it. */
+  /** A member's loopback address refers to the machine of the node that reported it. */
   hostOf({ host }: Member): string {
     const urlHost = new URL(this.url).hostname.replace(/^\[|\]$/g, '')
     return ['', '127.0.0.1', '::1'].includes(host) ? urlHost : host
@@ -63,7 +63,7 @@ export class NodeApi {
     return this.url.startsWith('https:')
   }
 
-  /** After HTTPS, the token must not go to another node in the clear. */
+  /** Never downgrades from HTTPS, which would send the token to another node in the clear. */
   httpPortOf({ httpPort, httpsPort }: Member): number {
     return this.isTls ? httpsPort : httpPort
   }
@@ -116,7 +116,7 @@ export class NodeApi {
       method: input === undefined ? 'GET' : 'POST',
       headers: {
         'content-type': 'application/json',
-        // Also without a token: a GET without this header may only read.
+        // Sent even without a token, because a GET without this header is read-only.
         authorization: `Bearer ${this.#token}`,
       },
       ...(socket === undefined
@@ -139,7 +139,7 @@ export class NodeApi {
   }
 }
 
-/** The failure as a value. Any other error is a defect, and goes on. */
+/** Returns the error if it is a Failure. Any other error is a bug and is rethrown. */
 export function failureOf(error: unknown): Failure {
   if (error instanceof Failure) return error
   throw error

@@ -1,6 +1,6 @@
 /**
- * Operator commands [Adapter]: runs the commands of `hypercache` that ask a running mesh. They talk to the HTTP port of one node,
- * which asks the others.
+ * Runs the `hypercache` commands that operate on a running mesh. They connect to one node's HTTP port, and that node
+ * queries the others.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { KEY_OWNERS, MEMBERS, MESSAGE, TOP } from '../../mesh/management/reports.ts'
@@ -13,7 +13,7 @@ import { EXIT, failureOf } from './node-api.ts'
 import { membersText, ownersText, printable, printableJson, statusText, topText } from './views.ts'
 
 const WATCH_MS = 1000
-/** The nodes sample for at least the first time. The command waits for their walks over all keys for at most the second. */
+/** The minimum sampling time for `top`, and the maximum time it waits for the nodes to scan all keys. */
 const [TOP_SECONDS_MIN, TOP_SECONDS_MAX] = [3, 15]
 const ERASE_SCREEN = '\x1b[H\x1b[J'
 
@@ -47,7 +47,7 @@ export async function runOperatorCommand(
     print(invocation, result)
     while (invocation.flags.has('watch')) {
       await sleep(WATCH_MS)
-      // The node may be restarting, so the watch shows a failure and goes on.
+      // The node may be restarting, so show the failure and keep watching.
       result = await RUNNERS[name](invocation).catch(resultOfFailure)
       print(invocation, result)
     }

@@ -1,5 +1,5 @@
 /**
- * Views [Rule]: the reports of a mesh as text for a terminal: tables with one line for each node, and sentences.
+ * Formats mesh reports as tables and messages for the terminal.
  */
 import { Buffer, isUtf8 } from 'node:buffer'
 import { joinAddress } from '../../../gossip/index.ts'
@@ -136,7 +136,7 @@ function keyText({ database, key }: Pick<SizedKey, 'database' | 'key'>): string 
   return nameText(key) + (database === 0 ? '' : ` (database ${database})`)
 }
 
-/** `name` has one character for each byte. Bytes that are no text get the escapes of redis-cli. */
+/** `name` is latin1-encoded. Unprintable bytes are escaped as in redis-cli. */
 function nameText(name: string): string {
   const bytes = Buffer.from(name, 'latin1')
   const escaped = (byte: string): string => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`
@@ -160,7 +160,7 @@ export function ownersText({ key, owners, slot, summary }: KeyOwners): string {
   return paragraphs([`${JSON.stringify(key)} is in slot ${slot}, which ${primary} serves.`, summary], table)
 }
 
-/** An expiry may lie beyond the range of Date. */
+/** An expiry time may be outside the range of Date. */
 function timeText(ms: number | undefined): string | null {
   return ms ? (new Date(ms).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? String(ms)) : null
 }
@@ -195,12 +195,12 @@ function paragraphs(...parts: (readonly string[])[]): string {
   return parts.flatMap((lines) => (lines.length === 0 ? [] : lines.join('\n'))).join('\n\n')
 }
 
-/** Names and sentences come from the network, and must not control the terminal. */
+/** Replaces control characters, since names and messages from the network must not inject terminal escapes. */
 export function printable(text: string): string {
   return text.replace(/(?!\n)\p{Cc}/gu, '?')
 }
 
-/** JSON.stringify leaves the controls above 0x7e as they are, and terminals obey some of them. */
+/** JSON.stringify does not escape control characters above 0x7e, and terminals interpret some of them. */
 export function printableJson(json: object): string {
   return JSON.stringify(json).replace(/\p{Cc}/gu, (control) => `\\u00${control.charCodeAt(0).toString(16)}`)
 }

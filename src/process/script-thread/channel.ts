@@ -1,8 +1,10 @@
 /**
- * Script channel [Adapter]: shared memory through which the main thread and the worker take turns: a call, its reply, the next
- * call. A message through the event loop would cost some 40 microseconds for each command of a script.
+ * A shared-memory channel on which the script worker and the main thread alternate between calls and replies. Passing
+ * messages through the event loop would cost about 40 microseconds per script command.
  *
- *   i32 whose turn | i32 tag | i32 length | i32 1 = interrupted | i32 sleeps | bytes (longer ones go through a message port)
+ *   i32 whose turn | i32 tag | i32 length | i32 interrupted flag | i32 sleep count | payload
+ *
+ * Payloads that do not fit are sent through a message port.
  */
 import type { MessagePort } from 'node:worker_threads'
 import { Args } from '../../../resp/index.ts'
@@ -11,10 +13,10 @@ export const WORKER = 0
 export const MAIN = 1
 type Side = typeof WORKER | typeof MAIN
 
-/** Tags of the worker's messages, besides the numbers of HOST_CALLS. */
+/** Tags of the worker's messages. Non-negative tags are indexes into HOST_CALLS. */
 export const ENDED = -1
 export const ENDED_WITH_COUNTED_ERROR = -2
-/** The worker has seen the flag and asks for the error text. */
+/** The worker saw the interrupted flag and requests the error message. */
 export const WHY_INTERRUPTED = -3
 /** Tags of the main thread's messages. */
 export const REPLY = 0
@@ -23,11 +25,12 @@ export const INTERRUPTION = 1
 const [TURN, TAG, LENGTH, IS_INTERRUPTED, SLEEPS] = [0, 1, 2, 3, 4]
 const HEAD_BYTES = 20
 export const CHANNEL_BYTES = 256 * 1024
-/** About 20 microseconds. Most replies come sooner, and waking a thread that sleeps takes longer. */
+/** About 20 microseconds of spinning. Most replies arrive sooner, and waking a sleeping thread takes longer. */
 const SPINS = 2000
 /**
- * Without a free core, a side that spins only keeps the other one from running. So after this many sleeps in a row both sides
- * stop spinning. They try again together, because a spin seldom outlasts the waking of the other side.
+ * Without a free core, spinning only keeps the other thread from running, so both sides stop after this many
+ * consecutive sleeps. They resume spinning together, because a spin rarely lasts long enough for a sleeping thread to
+ * wake up.
  */
 const VAIN_SPINS_MAX = 8
 const SLEEPS_PER_TRY = 1024
@@ -57,12 +60,12 @@ export class ScriptChannel {
     Atomics.store(this.#head, IS_INTERRUPTED, 1)
   }
 
-  /** Before a job: the worker has the first turn. */
+  /** Resets the channel for a new job. The worker has the first turn. */
   reset(): void {
     this.#head.fill(0)
   }
 
-  /** Gives the turn to the other side. */
+  /** Sends a message and passes the turn to the other side. */
   send(tag: number, bytes: Uint8Array): void {
     const head = this.#head
     if (bytes.length <= this.#bytes.length) this.#bytes.set(bytes)
@@ -84,9 +87,10 @@ export class ScriptChannel {
     return bufferOver(receiveMessageOnPort(this.#port)!.message)
   }
 
-  /** Blocks the thread. False: the turn has not come. */
+  /** Blocks until it is this side's turn. Returns false if the wait ended before that. */
   waitForTurn(timeoutMs: number): boolean {
-    // The other side may have run in place of this one, so this says nothing about a free core.
+    // Do not reset the sleep count: the other thread may have preempted this one, so this does not indicate a free
+    // core.
     if (this.#hasTurn()) return true
     const head = this.#head
     for (let spins = head[SLEEPS]! < VAIN_SPINS_MAX ? SPINS : 0; spins > 0; spins--) {

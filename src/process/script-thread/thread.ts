@@ -1,6 +1,6 @@
 /**
- * Script thread [Adapter]: the main thread's side of the worker for long scripts: starts the worker, serves its calls in slices
- * of a few milliseconds, and ends the worker when no long script has come for a while.
+ * The main-thread side of the long-script worker. Starts the worker, serves its calls in time slices of a few
+ * milliseconds, and terminates it after a period without long scripts.
  */
 import type { Worker } from 'node:worker_threads'
 import { HOST_CALLS } from '../../lua/redis/host.ts'
@@ -17,7 +17,7 @@ import {
   ScriptChannel,
 } from './channel.ts'
 
-/** The event loop gets a round after each slice. */
+/** Control returns to the event loop after each slice. */
 const SLICE_MS = 2
 const IDLE_MS = 10_000
 
@@ -32,11 +32,11 @@ export class WorkerScriptThread implements ScriptThread {
   #running: Running | undefined
   #idleTimer: NodeJS.Timeout | undefined
   #interruption: string | undefined
-  /** Why the worker has ended. */
+  /** The error that terminated the worker. */
   #failure: unknown
   #hasEnded = false
 
-  /** `modules`: the files that the worker loads. */
+  /** `modules` returns the files that the worker loads. */
   constructor(modules: () => readonly string[], soon: (run: () => void) => void) {
     this.#modules = modules
     this.#soon = soon
@@ -62,7 +62,7 @@ export class WorkerScriptThread implements ScriptThread {
     this.#running?.channel.interrupt()
   }
 
-  /** The node is closed: a job that still runs gets no `onEnd`, so half of a script is never replicated. */
+  /** Called on node shutdown. A running job gets no `onEnd`, so a partially executed script is never replicated. */
   async end(): Promise<void> {
     this.#hasEnded = true
     clearTimeout(this.#idleTimer)
@@ -77,7 +77,7 @@ export class WorkerScriptThread implements ScriptThread {
     this.#soon(() => this.#serve(events))
   }
 
-  /** False: the job has ended. */
+  /** Returns false once the job has ended. */
   #serveSlice(events: ScriptThreadEvents): boolean {
     if (this.#running === undefined) {
       const why = String(this.#failure).replace(/\s+/g, ' ')

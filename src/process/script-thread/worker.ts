@@ -1,9 +1,9 @@
 /**
- * Script worker [Adapter]: the program of the thread for long scripts. It starts the script anew, answers its first calls from the
- * journal, and sends all later calls to the main thread.
+ * Entry point of the long-script worker thread. It restarts the script from the beginning, replays the replies to its
+ * earlier calls from the journal, and forwards all later calls to the main thread.
  *
- * The repeated part gives the same calls, because a script has no input but its arguments, its replies and the state of
- * `math.random`. The exception is a library that keeps state between calls of its functions; the fingerprint reveals that.
+ * The replay is deterministic, because a script's only inputs are its arguments, its replies and the state of
+ * `math.random`. The exception is a library that keeps state between function calls, which the fingerprint detects.
  */
 import { parentPort, workerData } from 'node:worker_threads'
 import { type Args, ReplyWriter, replyEnd, SlabPool } from '../../../resp/index.ts'

@@ -1,6 +1,7 @@
 /**
- * `hypercache export FILE`: receives a snapshot with SYNC, as `redis-cli --rdb` does, and verifies the file. The file gets its name
- * only when it is complete, so a failed export leaves nothing behind and never destroys an earlier one.
+ * Implements `hypercache export FILE`: receives a snapshot with SYNC, as `redis-cli --rdb` does, and verifies it. The
+ * file is only renamed into place once complete, so a failed export leaves nothing behind and never overwrites an
+ * earlier one.
  */
 import { randomUUID } from 'node:crypto'
 import { type FileHandle, rename, rm } from 'node:fs/promises'
@@ -35,7 +36,7 @@ const NEWER_TYPES: Readonly<Record<number, (count: number) => string>> = {
   [RDB.module]: (count) => `${counted(count, 'JSON document')}: a server with the JSON module.`,
 }
 
-/** By the value of CONSISTENCY_FIELD, which nodes of 0.1.0 do not send. */
+/** Keyed by the value of CONSISTENCY_FIELD, which 0.1.0 nodes do not send. */
 const SUMMARIES = new Map([
   ['all-keys', 'is a point-in-time snapshot of the mesh.'],
   ['per-slot', 'is a per-slot point-in-time snapshot of the mesh.'],
@@ -45,7 +46,7 @@ const ATTEMPTS_MAX = 3
 const RETRY_MS = 2000
 /** Longer than a node waits for a primary. */
 const SILENCE_MS_MAX = 120_000
-/** Enough for the replies in front of the file, and for the mark or the error behind it. */
+/** Large enough for the replies that precede the file, and for the EOF mark or error that follows it. */
 const LINES_BYTES_MAX = 4096
 
 /** A failure after which a new snapshot may succeed, such as a failover. */
@@ -53,7 +54,7 @@ class SnapshotInterrupted extends TransferError {}
 
 export interface ExportOptions {
   readonly isForValkey: boolean
-  /** Aborted with a TransferError when the user stops the program. */
+  /** Aborted with a TransferError when the user interrupts the command. */
   readonly signal: AbortSignal
 }
 
@@ -142,7 +143,7 @@ async function receive(
   progress.say(`Received ${counted(byteCount, 'byte')} in ${lasted(performance.now() - startMs)}.`)
 }
 
-/** Yields the bytes between `$EOF:mark` and the mark. The node closes the connection behind the mark, or behind its error. */
+/** Yields the bytes between `$EOF:mark` and the closing mark. The node closes the connection after the mark or an error. */
 async function* fileBytesOf(socket: Socket, name: string): AsyncIterable<Buffer> {
   let mark: string | undefined
   let held = Buffer.alloc(0)
@@ -190,7 +191,10 @@ function readHeader(text: string, name: string): { mark: string; length: number 
   return { mark, length: lines.join('\r\n').length + 2 }
 }
 
-/** Reads the whole file and checks its checksum. Returns what the file is, and which servers can load it. */
+/**
+ * Reads the whole file and verifies its checksum. Returns a summary of its consistency and of which servers can load
+ * it.
+ */
 async function verify(path: string, signal: AbortSignal, progress: Progress): Promise<string> {
   const startMs = performance.now()
   const typeCounts = new Map<number, number>()
@@ -214,7 +218,7 @@ async function verify(path: string, signal: AbortSignal, progress: Progress): Pr
   ].join('\n')
 }
 
-/** Valkey has another header, and another type for hashes with fields that expire. */
+/** Valkey uses a different header, and a different RDB type for hashes with expiring fields. */
 async function convertForValkey(path: string, target: FileHandle, signal: AbortSignal): Promise<void> {
   const writer = new RdbFileWriter(true)
   const onOther = (record: RdbRecord): undefined => {

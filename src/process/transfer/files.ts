@@ -1,4 +1,6 @@
-/** Files [Adapter]: reads RDB files, and `hypercache import FILE`, which ends with a comparison of the file and the mesh. */
+/**
+ * Reads RDB files and implements `hypercache import FILE`, which finishes by comparing the mesh against the file.
+ */
 import { type FileHandle, open } from 'node:fs/promises'
 import { counted } from '../../log/operator-log.ts'
 import { type DumpedKey, type FileKey, type RdbRecord, shown } from '../../rdb/rdb-file.ts'
@@ -33,7 +35,7 @@ export function openFile(path: string, flags: 'r' | 'wx'): Promise<FileHandle> {
   })
 }
 
-/** Reads the whole file before the mesh is touched. Returns the number of keys. */
+/** Validates the whole file before the mesh is modified. Returns the number of keys. */
 export async function checkFile(path: string, skipped: Skipped): Promise<number> {
   let count = 0
   const onOther = (record: RdbRecord): undefined =>
@@ -62,7 +64,7 @@ export async function importFile(
   return 'The mesh has the keys of the file.'
 }
 
-/** Undefined: the mesh has all keys of the file. */
+/** Describes the differences, or returns undefined if the mesh has all keys in the file. */
 async function compare(
   path: string,
   total: number,

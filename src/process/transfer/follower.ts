@@ -1,14 +1,16 @@
 /**
- * Follower [Adapter]: follows one primary of Redis or Valkey as its replica: first its snapshot, then its writes.
+ * Replicates from a Redis or Valkey primary: loads its snapshot, then applies its write stream to the mesh.
  *
- * WHY NOT SEND THE WRITES ON UNCHANGED. A transaction may have keys of several nodes, so MULTI and EXEC are dropped: nobody reads
- * the mesh before the switch. A write that fails, or that the mesh does not know, is never repeated, because INCR would count twice.
+ * PROBLEM. The stream cannot be applied verbatim. A transaction's keys may be on different nodes, so MULTI and EXEC are
+ * dropped, which is safe because nobody reads the mesh before the cutover. A write that fails or is unsupported is
+ * never retried, because an INCR could be applied twice.
  *
- * THE RULE. The keys of such a write are dirty. So are all keys of a write that has one dirty key, since RENAME or SUNIONSTORE
- * passes the wrong value on. The switch copies the dirty keys while the source is paused. All other keys have had each write once.
+ * RULE. The keys of such a write are marked dirty. So are all keys of any write that touches a dirty key, since RENAME
+ * or SUNIONSTORE would propagate the wrong value. The cutover copies the dirty keys while the source is paused. All
+ * other keys have received each write exactly once.
  *
- * EXAMPLE. `INCR a` gets -TIMEOUT: `a` is dirty. `RENAME a b` succeeds: `b` is dirty. The switch finds no `a` at the source and
- * removes it, and copies `b`.
+ * EXAMPLE. `INCR a` gets -TIMEOUT, so `a` is dirty. `RENAME a b` succeeds, so `b` is dirty too. The cutover deletes
+ * `a`, which no longer exists on the source, and copies `b`.
  */
 import type { Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -33,19 +35,19 @@ import {
 import { Spool } from './spool.ts'
 import { IN_HIGH_DATABASE, NAMES_MAX, type Target } from './target.ts'
 
-/** The mesh must be emptied, and the import must begin again. The source still has all data. */
+/** The mesh must be flushed and the import restarted. The source still has all data. */
 export class BeginAgain extends TransferError {}
-/** As managed services do. */
+/** The source does not allow replicas, which is common with managed services. */
 export class RefusesReplicas extends TransferError {}
 
 const ACKNOWLEDGE_MS = 1000
-/** Redis sends PING every ten seconds, but not while it is paused. So silence only makes us ask. */
+/** Redis sends PING every ten seconds, but not while paused, so this timeout only triggers a liveness check. */
 const SILENCE_MS = 15_000
 const MARK_BYTES = 40
 const BATCH_COMMANDS = 2000
-/** These change no key. */
+/** Commands that modify no keys. */
 const DROPPED = new Set(['multi', 'exec', 'ping', 'replconf', 'publish', 'spublish'])
-/** The source sends these for what expires, also while no client writes. */
+/** The source also sends these on expiry, so they do not count as client writes. */
 const REMOVALS = new Set(['del', 'unlink', 'hdel'])
 
 interface Write {
@@ -53,12 +55,12 @@ interface Write {
   readonly words: readonly Buffer[]
 }
 
-/** Where the keys of a command are; undefined: only the server can tell. */
+/** A command's key positions, or undefined if they must be looked up with COMMAND GETKEYS. */
 type KeyRange = readonly [first: number, last: number, step: number] | undefined
 
 export class Follower {
   readonly dirty = new Set<string>()
-  /** Commands of clients that have come after the snapshot. */
+  /** Number of client writes received since the snapshot. */
   writeCount = 0
   isLoaded = false
   readonly #source: Server
@@ -66,18 +68,18 @@ export class Follower {
   readonly #isShard: boolean
   readonly #say: (text: string) => void
   #address: Address
-  /** One of them becomes the primary at a failover. */
+  /** The source's replicas, one of which is promoted on failover. */
   #replicas: Address[] = []
   #runId = ''
   #ranges = new Map<string, KeyRange>()
-  /** The history of the source, and how much of it the mesh has. */
+  /** The source's replication id, and the offset up to which the mesh has applied its stream. */
   #id = '?'
   #offset = -2
   #database = 0
   #socket: Socket | undefined
   #isStopped = false
 
-  /** `isShard`: one of several primaries of a Redis Cluster. */
+  /** `isShard` is true if the source is one of several Redis Cluster primaries. */
   constructor(
     source: Server,
     address: Address,
@@ -92,7 +94,7 @@ export class Follower {
     this.#say = say
   }
 
-  /** Ends only with an error, or after `stop`. */
+  /** Runs until it fails or `stop` is called. */
   async run(): Promise<void> {
     this.#runId = (await this.#source.info('server')).get('run_id') ?? ''
     for (;;) {
@@ -111,12 +113,12 @@ export class Follower {
     this.#socket?.destroy()
   }
 
-  /** By how many bytes the mesh is behind the source. */
+  /** Returns the replication lag in bytes. */
   async lag(): Promise<number> {
     return Math.max(0, (await this.#offsetOfSource()) - this.#offset)
   }
 
-  /** Ends when the mesh has all that the source had at the call. */
+  /** Resolves once the mesh has everything that the source had at the time of the call. */
   async catchUp(): Promise<void> {
     const offset = await this.#offsetOfSource()
     while (!this.#isStopped && (!this.isLoaded || this.#offset < offset)) await sleep(this.isLoaded ? 1 : 20)
@@ -162,7 +164,7 @@ export class Follower {
     this.#socket!.write(encodeRequests([['REPLCONF', 'ACK', this.#offset]]))
   }
 
-  /** Undefined: the connection has broken, or the source is not ready. */
+  /** Returns FULLRESYNC or CONTINUE, or undefined if the connection was lost or the source is not ready. */
   async #shakeHands(socket: Socket, input: Input): Promise<string | undefined> {
     const requests: Request[] = [
       loginOf(this.#address),
@@ -188,7 +190,7 @@ export class Follower {
     return answer
   }
 
-  /** False: the connection has broken. */
+  /** Loads the snapshot. Returns false if the connection was lost. */
   async #load(input: Input): Promise<boolean> {
     const head = await lineOf(input)
     if (head === undefined) return false
@@ -227,7 +229,7 @@ export class Follower {
     }
   }
 
-  /** A connection can die without a word, as when a machine loses its power. */
+  /** Detects a connection that died silently, for example after a power loss. */
   async #isCutOff(): Promise<boolean> {
     const [reply] = await this.#source.sendOnce([['INFO', 'replication']])
     return Number(fieldsOf(reply!).get('master_repl_offset')) !== this.#offset
@@ -254,11 +256,11 @@ export class Follower {
       const reply = replies[at + 1]!
       if (reply instanceof ReplyError || this.#passesDirtOn(write)) await this.#markKeys(write, reply)
     }
-    // Else all writes of an outage would be dirty.
+    // Wait for the mesh to recover, or every write during the outage would mark its keys dirty.
     if (replies.some(mayPass)) await this.#target.mesh.call('DBSIZE')
   }
 
-  /** The pattern of SORT may name any key. */
+  /** True if the write may propagate a dirty value. SORT always may, because its patterns can reference any key. */
   #passesDirtOn({ name, words }: Write): boolean {
     if (this.dirty.size === 0) return false
     const range = this.#ranges.get(name)
@@ -278,7 +280,7 @@ export class Follower {
     for (const key of keys) this.markDirty(key)
   }
 
-  /** The source knows its commands, also those of modules and of later versions. */
+  /** Relies on the source for key positions, since it also knows module commands and commands from newer versions. */
   async #keysOf({ name, words }: Write): Promise<Buffer[]> {
     const range = this.#ranges.get(name)
     if (range === undefined) {
@@ -290,14 +292,14 @@ export class Follower {
     return words.filter((_, at) => first > 0 && at >= first && at <= end && (at - first) % step === 0)
   }
 
-  /** The same server, or the replica that has taken its place. */
+  /** Finds the current primary, which is either the same server or a promoted replica. */
   async #findPrimary(): Promise<Error | undefined> {
     let hasRestarted = false
     for (const address of [this.#address, ...this.#replicas]) {
       const fields = this.#isStopped ? undefined : await infoOf(address)
       if (fields?.get('role') !== 'master') continue
       const runId = fields.get('run_id')!
-      // It may be empty, and then the mesh has the only copy of the data.
+      // A restarted source may be empty, in which case the mesh has the only copy of the data.
       const hasOurHistory = [fields.get('master_replid'), fields.get('master_replid2')].includes(this.#id)
       hasRestarted ||= runId !== this.#runId && !hasOurHistory && this.#id !== '?'
       if (hasRestarted) continue
@@ -320,7 +322,7 @@ async function infoOf(address: Address): Promise<Map<string, string> | undefined
   return replies && fieldsOf(replies[0]!)
 }
 
-/** Of the reply to COMMAND. Commands with subcommands, such as XGROUP, show no keys there. */
+/** Extracts key positions from a COMMAND reply. Container commands such as XGROUP list none. */
 function rangesOf(reply: Reply): Map<string, KeyRange> {
   const rows = (Array.isArray(reply) ? reply : []) as [Buffer, number, Buffer[], number, number, number][]
   const fixed = rows.filter(([, , flags, first]) => first !== 0 && !flags.map(String).includes('movablekeys'))
@@ -329,7 +331,10 @@ function rangesOf(reply: Reply): Map<string, KeyRange> {
   )
 }
 
-/** The source sends empty lines while it prepares its snapshot. Undefined: the connection has broken. */
+/**
+ * Reads a line, skipping the empty keepalive lines that the source sends while preparing its snapshot. Returns
+ * undefined if the connection was lost.
+ */
 async function lineOf(input: Input): Promise<string | undefined> {
   for (;;) {
     const length = input.bytes.subarray(input.position, input.end).indexOf('\n') + 1
@@ -339,7 +344,7 @@ async function lineOf(input: Input): Promise<string | undefined> {
   }
 }
 
-/** Undefined: it has not arrived completely. */
+/** Returns undefined if the command has not fully arrived. */
 function readCommand(input: Input): Buffer[] | undefined {
   const { bytes, end } = input
   let at = input.position

@@ -1,6 +1,6 @@
 /**
- * Key pages [Adapter]: reads all keys of a server with SCAN and DUMP, a page at a time. That is no moment in time: a key that
- * exists from start to end is read, with the value that it had at some time between them.
+ * Reads all keys from a server with SCAN and DUMP, one page at a time. This is not a point-in-time snapshot: a key that
+ * exists throughout the scan is returned with a value that it had at some point during it.
  */
 import { type Reply, ReplyError } from '../../../resp/index.ts'
 import { CURSORS_PER_SLOT } from '../../commands/keys/walk-keys.ts'
@@ -14,14 +14,14 @@ export interface Page {
 }
 
 export const PAGE_KEYS = 1000
-/** In place of the payload of a key that does not exist. */
+/** Sentinel payload for a key that does not exist. */
 export const ABSENT = Buffer.alloc(0)
 const NO_KEY = -2
 
 /** Servers without PEXPIRETIME, which are older than Redis 7. */
 const knowOnlyPttl = new WeakSet<Server>()
 
-/** The number of keys by database. INFO of a mesh would count those of one node. */
+/** Returns the key count per database. Uses DBSIZE, because INFO only counts one node's keys. */
 export async function sizesOfMesh(mesh: Server): Promise<Map<number, number>> {
   const databases = Array.from({ length: DATABASE_COUNT }, (_, database) => database)
   const replies = await mesh.send(databases.flatMap((database) => [['SELECT', database], ['DBSIZE']]))
@@ -40,8 +40,9 @@ export function sum(counts: Iterable<number>): number {
 }
 
 /**
- * `isMesh`: no key comes twice, since Redis refuses a file with a key twice. A cursor names a slot and a place in it, and the
- * place means nothing to another primary. So each page begins with a slot again, unless one slot has more keys than a page.
+ * Scans the databases. With `isMesh`, no key is returned twice. A mesh cursor encodes a slot and a position within it,
+ * and the position is meaningless after a primary change. Each page therefore restarts at a slot boundary, unless a
+ * single slot has more keys than a page.
  */
 export async function* pagesOf(
   server: Server,
@@ -68,21 +69,23 @@ export async function* pagesOf(
         for (const text of texts) seen.add(text)
       }
       cursor = String(next)
-      // Behind the requests for this page, the next SCAN would make the server and this process wait for each other.
+      // Prefetch the next page. Sending SCAN after this page's requests would make the server and this process wait for
+      // each other.
       if (cursor !== '0') replies = scan()
-      // A failure is thrown when its turn comes.
+      // Avoid an unhandled rejection. The error is thrown when the promise is awaited.
       replies.catch(() => {})
       if (names.length > 0) yield { database, names }
     } while (cursor !== '0')
   }
 }
 
-/** One for each name. */
+/** Returns one result per name, with the payload ABSENT for missing keys. */
 export async function dumpKeys(server: Server, page: Page): Promise<DumpedKey[]> {
   const { database, names } = page
   const isRelative = knowOnlyPttl.has(server)
   const requests: Request[] = [['SELECT', database]]
-  // The time comes first: a key that expires between the two requests then has no payload, and not a payload without expiry.
+  // Read the expiry first, so that a key expiring between the two requests has no payload, instead of a payload without
+  // an expiry.
   for (const name of names) requests.push([isRelative ? 'PTTL' : 'PEXPIRETIME', name], ['DUMP', name])
   if (isRelative) requests.push(['TIME'])
   const replies = await server.send(requests)
@@ -99,13 +102,13 @@ export async function dumpKeys(server: Server, page: Page): Promise<DumpedKey[]>
   })
 }
 
-/** Of the reply to TIME. */
+/** Converts a TIME reply to milliseconds. */
 export function millisecondsOf(time: Reply): number {
   const [seconds, microseconds] = (time as Buffer[]).map(Number)
   return 1000 * seconds! + Math.floor(microseconds! / 1000)
 }
 
-/** How much two readings of one expiry may differ. */
+/** How much two readings of the same expiry time may differ. */
 export function expiryErrorMs(server: Server): number {
   return knowOnlyPttl.has(server) ? 1000 : 0
 }

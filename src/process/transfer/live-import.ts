@@ -1,13 +1,14 @@
 /**
- * Live import [Adapter]: `hypercache import redis://...`: copies a running Redis, Valkey or Redis Cluster, and keeps the mesh in
- * step with it until the switch.
+ * Implements `hypercache import redis://...`: copies a running Redis, Valkey or Redis Cluster and keeps the mesh in
+ * sync with it until the cutover (the "switch" in the CLI).
  *
- *   copy      each primary sends its snapshot, and then its writes (follower.ts)
- *   compare   all keys, while the source works. A key that differs twice is dirty
- *   switch    pause the writers of the source, catch up, copy the dirty keys, compare the numbers of keys
+ *   copy      each primary sends its snapshot, then its writes (follower.ts)
+ *   compare   check all keys while the source is live; a key that differs twice is marked dirty
+ *   cutover   pause writes on the source, catch up, copy the dirty keys, compare key counts
  *
- * So the writers wait only for the dirty keys. A source that refuses replicas is read with SCAN. Nothing tells then what has changed:
- * keyspace events get lost. So its writers wait at the switch until all keys are compared.
+ * Writers therefore only wait for the dirty keys to be copied. A source that refuses replicas is read with SCAN
+ * instead. Changes cannot be tracked then, because keyspace notifications are lossy, so the cutover pauses its writers
+ * until all keys have been compared.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Reply, ReplyError } from '../../../resp/index.ts'
@@ -34,7 +35,7 @@ export interface LiveOptions {
   readonly source: Address
   readonly skips: boolean
   readonly scans: boolean
-  /** Ends when the user wants the switch. Undefined: as soon as the mesh is in step. */
+  /** Resolves when the user requests the cutover. If undefined, it starts as soon as the mesh is in sync. */
   readonly switchWanted: (() => Promise<void>) | undefined
 }
 
@@ -44,9 +45,9 @@ interface Primary {
 }
 
 const LOOK_MS = 1000
-/** Renewed during the switch. If the importer dies there, the source goes on after this time. */
+/** Renewed throughout the cutover. If the importer crashes, the source resumes after this time. */
 const SWITCH_PAUSE_MS = 10_000
-/** A write that the source took after the switch would be lost. */
+/** The source stays paused, because any write it accepted after the cutover would be lost. */
 const FINAL_PAUSE_MS = 7 * 24 * 3600 * 1000
 const STILL_WRITTEN =
   'the source cannot be paused, and clients still write to it: stop them before the cutover'
@@ -56,7 +57,7 @@ export class LiveImport {
   readonly #options: LiveOptions
   readonly #progress: Progress
   #primaries: Primary[] = []
-  /** The slots of a Redis Cluster. */
+  /** The slot layout, if the source is a Redis Cluster. */
   #layout: string | undefined
   #lagBytes = 0
   #isPaused = false
@@ -74,7 +75,7 @@ export class LiveImport {
     return (await Promise.race([this.#copyAndSwitch(), this.#watch(), ...following])) as string
   }
 
-  /** After a failure the writers of the source go on. */
+  /** Also unpauses the source if the cutover failed. */
   async close(): Promise<void> {
     this.#isClosed = true
     for (const follower of this.#followers) follower.stop()
@@ -129,7 +130,10 @@ export class LiveImport {
     }
   }
 
-  /** A key that moves is removed in one stream and added in another, and nothing orders these two. */
+  /**
+   * Fails on resharding: a migrated key is deleted in one replication stream and added in another, with no ordering
+   * between them.
+   */
   async #assertLayout(): Promise<void> {
     if (this.#layout === undefined) return
     for (const { server } of this.#primaries) {
@@ -199,7 +203,7 @@ export class LiveImport {
     return `The mesh has the keys of the source: move the clients now. The cutover took ${lasted(performance.now() - startMs)}.\n${source}`
   }
 
-  /** True if all primaries have taken the request. */
+  /** Sends the request to all source primaries. Returns true if they all accepted it. */
   async #toAll(...request: (string | number)[]): Promise<boolean> {
     const replies = await Promise.all(this.#primaries.map(({ server }) => server.sendOnce([request])))
     return !replies.flat().some((reply) => reply instanceof ReplyError)
@@ -209,7 +213,7 @@ export class LiveImport {
     return Promise.all(this.#followers.map((follower) => follower.catchUp()))
   }
 
-  /** By database. */
+  /** Returns the source's key count per database. */
   async #sizes(): Promise<Map<number, number>> {
     const sizes = new Map<number, number>()
     for (const { server } of this.#primaries)
@@ -225,7 +229,7 @@ export class LiveImport {
     }
   }
 
-  /** Returns the number of keys that differ. With a follower they become dirty, and without one they are copied at once. */
+  /** Returns the number of differing keys. They are marked dirty when replicating, and copied immediately when scanning. */
   async #compareAll(): Promise<number> {
     const target = this.#target
     let [count, differingCount] = [0, 0]
@@ -233,7 +237,7 @@ export class LiveImport {
       let differing = await target.differing(keys, expiryErrorMs(server))
       if (follower === undefined) await target.write(differing)
       else if (differing.length > 0) {
-        // Most of them only have a write under way.
+        // Check again, since most differences are just in-flight writes.
         const again = await dumpKeys(server, {
           database: keys[0]!.database,
           names: differing.map(({ name }) => name),
@@ -260,7 +264,7 @@ export class LiveImport {
     const { mesh } = this.#target
     let count = 0
     await eachAtOnce(pagesOf(mesh, (await sizesOfMesh(mesh)).keys(), true), async ({ database, names }) => {
-      // All primaries of a cluster but one answer MOVED.
+      // In a cluster, every primary except the key's owner replies MOVED.
       for (const { server } of this.#primaries) {
         const replies = await server.send([['SELECT', database], ...names.map((name) => ['EXISTS', name])])
         names = names.filter((_, at) => replies[at + 1] !== 1)
@@ -275,7 +279,10 @@ export class LiveImport {
     return count
   }
 
-  /** MOVE and SWAPDB carry dirt to other databases, so a name is dirty in all. True if the numbers of keys agree afterwards. */
+  /**
+   * Copies the dirty keys in every database, because MOVE and SWAPDB can carry a wrong value between databases. Returns
+   * true if the key counts match afterward.
+   */
   async #copyDirty(): Promise<boolean> {
     const target = this.#target
     const sizes = await this.#sizes()
@@ -300,7 +307,7 @@ export class LiveImport {
     })
   }
 
-  /** Servers before Redis 7 have none. */
+  /** Copies the function libraries. Servers before Redis 7 have none. */
   async #copyLibraries(): Promise<void> {
     const [payload] = await this.#primaries[0]!.server.send([['FUNCTION', 'DUMP']])
     if (Buffer.isBuffer(payload)) await this.#target.mesh.call('FUNCTION', 'RESTORE', payload, 'REPLACE')
@@ -314,7 +321,7 @@ function* dirtyPages(dirty: Iterable<string>, databases: Iterable<number>): Iter
       yield { database, names: names.slice(at, at + PAGE_KEYS) }
 }
 
-/** Which slots lie together, and which are moving, whichever node is their primary. */
+/** Describes how slots are grouped and which are migrating, regardless of which nodes serve them. */
 function layoutOf(nodes: Reply): string {
   const slots = String(nodes)
     .split('\n')

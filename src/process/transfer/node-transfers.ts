@@ -1,9 +1,9 @@
 /**
- * Node transfers [Adapter]: MIGRATE, and the connection of SYNC (node/snapshot-export.ts). MIGRATE is a client of its own node, so it
- * finds each key at its primary, and no other client waits for it.
+ * Implements MIGRATE and the connection handling for SYNC (node/snapshot-export.ts). MIGRATE runs as an internal client
+ * of this node, so each key is routed to its primary and other clients are not blocked.
  *
- * MIGRATE of Redis stops the whole server, so no write falls between the copy and the removal. Here WATCH does that: a key that has
- * changed is not removed, but copied again.
+ * In Redis, MIGRATE blocks the whole server, so no write can occur between copying a key and deleting it. Here WATCH
+ * provides that guarantee: a key that changed is copied again instead of being deleted.
  */
 import { randomBytes } from 'node:crypto'
 import { Duplex } from 'node:stream'
@@ -48,7 +48,7 @@ export class NodeTransfers implements KeyTransfers {
     )
   }
 
-  /** `$EOF:` and a mark, the file, and the mark again: the length is not known before. */
+  /** Sends `$EOF:` and a random mark, then the file, then the mark again, because the length is not known in advance. */
   sendSnapshot(session: Session): void {
     const { connection } = session
     const { clients, log } = this.#node.state
@@ -68,7 +68,7 @@ export class NodeTransfers implements KeyTransfers {
         // A client that has stalled would never read the error.
         if (connection.queuedBytes > QUEUED_BYTES_MAX) return connection.destroy('error')
       }
-      // In the middle of the file, the error takes the place of the mark. `hypercache export` shows it.
+      // If the export fails midway, the error is sent instead of the closing mark, and `hypercache export` displays it.
       send(Buffer.from(error === undefined ? mark : `-${SNAPSHOT_FAILED}${error}\r\n`))
       if (isConnected()) connection.closeAfterFlush()
     }
@@ -82,7 +82,7 @@ export class NodeTransfers implements KeyTransfers {
     for (const client of this.#clients) client.destroy(new Error('the node is stopping'))
   }
 
-  /** Begins after the running command. The clients that `work` adds are closed with its own. */
+  /** Runs `work` with an internal client after the current command. Any clients that it adds are closed afterward too. */
   #run(
     { connection }: Session,
     work: (own: Client, clients: Client[]) => Promise<void>,
@@ -129,7 +129,7 @@ export class NodeTransfers implements KeyTransfers {
         const tls = config.is('tls-cluster') ? config : undefined
         const socket = await openSocket({ host, port, credentials, tls }, Math.min(timeoutMs, 2 ** 31 - 1))
         clients.push((target = this.#kept(await connect({ host, port, socket, deadlineMs: timeoutMs }))))
-        // Not in one pipeline with RESTORE, which would put the key into database 0 if SELECT fails.
+        // Not pipelined with RESTORE, which would put the key into database 0 if SELECT failed.
         await send(...(credentials.length === 0 ? [] : [['AUTH', ...credentials]]), [
           'SELECT',
           migration.database,
@@ -142,7 +142,7 @@ export class NodeTransfers implements KeyTransfers {
     await own.call('SELECT', database)
     let busyKey: ReplyError | undefined
     for (const key of keys) {
-      // As in Redis, the other keys go on.
+      // As in Redis, a BUSYKEY error does not stop the remaining keys.
       await moveKey(own, send, key, copies, migration.replaces).catch((error) => {
         if (!/^ERR Target .*: BUSYKEY/.test(error.message)) throw error
         busyKey ??= error

@@ -1,10 +1,12 @@
-/** Progress [Adapter]: shows how far a step of a transfer is, how fast it goes, and how long it will take. */
+/**
+ * Displays the progress, rate and estimated remaining time of a transfer step.
+ */
 import { counted, lasted } from '../../log/operator-log.ts'
 import type { Output } from '../operator/invocation.ts'
 import { printable } from '../operator/views.ts'
 
 const ERASE_LINE = '\r\x1b[K'
-/** A terminal shows one line again and again. A log gets fewer lines. */
+/** Update intervals. A terminal redraws one line, while a log gets a new line each time and is updated less often. */
 const [TERMINAL_MS, LOG_MS] = [500, 5000]
 
 export class Progress {
@@ -31,11 +33,14 @@ export class Progress {
     clearInterval(this.#timer)
   }
 
-  /** Runs a step over about `total` keys, of which `count` are done. `verb` is in the past, as Copied. */
+  /**
+   * Runs a step over about `total` keys, with `count` returning how many are done. `verb` is in the past tense, such as
+   * "Copied".
+   */
   async step(verb: string, total: number, count: () => number, run: () => Promise<unknown>): Promise<void> {
     let startMs = performance.now()
     const rate = (): number => Math.round((1000 * count()) / (performance.now() - startMs))
-    // Redis waits some seconds for other replicas before it sends its snapshot.
+    // Start timing at the first key, because Redis waits a few seconds for other replicas before sending its snapshot.
     const waiting = setInterval(() => {
       if (count() === 0) startMs = performance.now() - 20
     }, 20)

@@ -1,23 +1,28 @@
-/** RDB input [Adapter]: the bytes of a file or of a replication stream as they come, and the records of an RDB file among them. */
+/**
+ * Buffers input from a file or replication stream and incrementally parses RDB records from it.
+ */
 import { withView } from '../../../resp/index.ts'
 import { RdbError, RdbReader } from '../../rdb/rdb-bytes.ts'
 import { type FileKey, RdbFileReader, type RdbRecord } from '../../rdb/rdb-file.ts'
 import { VALUE_BYTES_MAX } from '../../rdb/value-digest.ts'
 import { TransferError } from './server.ts'
 
-/** Fills a part of the buffer, and returns its length; 0: no more bytes will come, or none has come within `waitMs`. */
+/** Reads into the buffer and returns the byte count. Returns 0 at end of input, or if nothing arrives within `waitMs`. */
 export type Read = (into: Buffer, waitMs?: number) => Promise<number>
 
 export const CHUNK_BYTES = 2 ** 20
-/** A page also ends with its chunk. With smaller pages the mesh would wait whenever this process does not get a core. */
+/**
+ * A page also ends at a chunk boundary. With smaller pages, the mesh would sit idle whenever this process is
+ * descheduled.
+ */
 const PAGE_KEYS_MAX = 6000
-/** No record and no command may be longer. */
+/** Maximum size of a record or command. */
 const WINDOW_BYTES_MAX = 2 ** 30
-/** A replication stream does not end behind the file. It only falls silent. */
+/** A replication stream has no EOF after the RDB data, so read-ahead needs a timeout. */
 const SILENCE_MS = 100
 
 export class Input {
-  /** What was read so far is bytes[position, end). A buffer is never written again, so its parts stay valid. */
+  /** The unconsumed input is bytes[position, end). Buffered bytes are never overwritten, so views of them stay valid. */
   bytes = Buffer.alloc(0)
   position = 0
   end = 0
@@ -28,12 +33,12 @@ export class Input {
     this.#read = read
   }
 
-  /** The number of bytes before `position`. */
+  /** Total number of bytes consumed. */
   get offset(): number {
     return this.#dropped + this.position
   }
 
-  /** False: no more bytes will come. */
+  /** Reads more input. Returns false at end of input or on timeout. */
   async more(waitMs?: number): Promise<boolean> {
     if (this.end === this.bytes.length) {
       const rest = this.bytes.subarray(this.position)
@@ -51,17 +56,17 @@ export class Input {
     return count > 0
   }
 
-  /** False: fewer will come. */
+  /** Reads until `count` bytes are available. Returns false at end of input or on timeout. */
   async has(count: number, waitMs?: number): Promise<boolean> {
     while (this.end - this.position < count) if (!(await this.more(waitMs))) return false
     return true
   }
 }
 
-/** The bytes have ended in the middle of the file. */
+/** The input ended in the middle of the RDB data. */
 export class CutShort extends TransferError {}
 
-/** Yields the keys in pages of one database. `onOther` gets all other records. */
+/** Yields the keys in pages, each from a single database. Other records are passed to `onOther`. */
 export async function* keysOf(
   input: Input,
   onOther: (record: RdbRecord) => Promise<unknown> | undefined = () => undefined,
@@ -91,7 +96,7 @@ export async function* keysOf(
 async function awaitRest(input: Input, { fault, message }: RdbError): Promise<void> {
   const text = `the RDB data cannot be read at byte ${input.offset}: ${message}`
   if (fault !== 'short') throw new TransferError(text)
-  // A long value is read from its start each time. So its bytes must double, unless the rest of the file is shorter.
+  // Each attempt reparses the value from its start, so try to double the buffered input first to avoid quadratic time.
   const count = input.end - input.position
   if (!(await input.more())) throw new CutShort(text)
   if (count > CHUNK_BYTES) await input.has(Math.min(2 * count, WINDOW_BYTES_MAX), SILENCE_MS)

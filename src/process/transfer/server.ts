@@ -1,6 +1,6 @@
 /**
- * Server [Adapter]: a Redis or a mesh as import and export see it: a connection that is opened again when it breaks, and requests
- * that are repeated while a failure may pass.
+ * The client that import and export use for a Redis server or a mesh. It reconnects automatically and retries requests
+ * on transient errors.
  */
 import { once } from 'node:events'
 import net from 'node:net'
@@ -20,15 +20,15 @@ import { connectTls, UntrustedNode } from '../tls-client.ts'
 
 export type Request = readonly (Argument | ByteRange)[]
 
-/** Ends a transfer. The message names the cause and the cure. */
+/** Aborts a transfer. The message states the cause and how to fix it. */
 export class TransferError extends Error {}
 
 export interface Address {
   readonly host: string
   readonly port: number
-  /** The arguments of AUTH; none: it is not sent. */
+  /** Arguments for AUTH, which is skipped if there are none. */
   readonly credentials: readonly Argument[]
-  /** With the tls-* directives; undefined: no TLS. */
+  /** Configuration with the tls-* directives, or undefined for plain TCP. */
   readonly tls: Config | undefined
 }
 
@@ -40,7 +40,7 @@ const PRIMARY_MS = 500
 const AT_ONCE_MAX = 4
 /** DUMP and RESTORE of the largest values take many seconds. */
 const DEADLINE_MS = 60_000
-/** The first is ours, for a request whose connection has broken. */
+/** NOREPLY is generated locally when a request's connection is lost. */
 const PASSING = /^(?:NOREPLY|TIMEOUT|TRYAGAIN|CLUSTERDOWN|NOREPLICAS|LOADING|BUSY|MASTERDOWN) /
 
 export function mayPass(reply: Reply): boolean {
@@ -64,14 +64,14 @@ export async function openClient(address: Address, timeoutMs = CONNECT_MS): Prom
     socket: await openSocket(address, timeoutMs),
     deadlineMs: DEADLINE_MS,
   })
-  // A walk over all keys must not change which of them are evicted. Old servers refuse that request.
+  // Scanning all keys must not affect eviction order. Older servers reject NO-TOUCH, which is ignored.
   const [reply] = await client.pipeline([loginOf(address), ['CLIENT', 'NO-TOUCH', 'ON']])
   if (!(reply instanceof ReplyError)) return client
   client.destroy(reply)
   throw mayPass(reply) ? reply : new TransferError(`${nameOf(address)} refuses the login: ${reply.message}`)
 }
 
-/** PING shows whether a server wants the password that was not given. */
+/** Without credentials, PING reveals whether the server requires a password. */
 export function loginOf({ credentials }: Address): Request {
   return credentials.length === 0 ? ['PING'] : ['AUTH', ...credentials]
 }
@@ -81,8 +81,8 @@ export function nameOf({ host, port }: Address): string {
 }
 
 /**
- * A node that forwards every key takes a third of the speed. So if one primary has all keys, and can be reached from here, the
- * connection goes to it. Its id shows that its address means the same here as in the mesh.
+ * Forwarding every key costs about a third of the throughput, so this connects directly to the primary if there is only
+ * one and it is reachable. Checking its node id verifies that the announced address leads to the same node from here.
  */
 async function openPrimary(address: Address): Promise<Client> {
   const entry = await openClient(address)
@@ -103,7 +103,7 @@ async function openPrimary(address: Address): Promise<Client> {
 }
 
 export class Server {
-  /** For people. */
+  /** Display name. */
   name: string
   #open: () => Promise<Client>
   #client: Promise<Client> | undefined
@@ -123,14 +123,17 @@ export class Server {
     return new Server(nameOf(address), () => openPrimary(address))
   }
 
-  /** Another server has taken the place of this one. */
+  /** Switches to another address after a failover. */
   moveTo(address: Address): void {
     this.name = nameOf(address)
     this.#open = () => openClient(address)
     this.#disconnect()
   }
 
-  /** Sends the requests once. If the connection breaks, each has the error NOREPLY, and may have run. */
+  /**
+   * Sends the requests without retrying. If the connection is lost, each gets a NOREPLY error and its outcome is
+   * unknown.
+   */
   async sendOnce(requests: readonly Request[] | EncodedRequests): Promise<Reply[]> {
     if (this.#isClosed) throw new TransferError('the transfer has ended')
     const client = (this.#client ??= this.#open())
@@ -150,14 +153,14 @@ export class Server {
     }
   }
 
-  /** Only for requests that may run twice. Errors that cannot pass are replies. */
+  /** Retries on transient errors, so the requests must be idempotent. Other errors are returned as replies. */
   async send(requests: readonly Request[] | EncodedRequests): Promise<Reply[]> {
     let replies: Reply[] = []
     await this.repeat(async () => (replies = await this.sendOnce(requests)).find(mayPass))
     return replies
   }
 
-  /** The same for one request that must not fail. */
+  /** Like `send` for a single request, but throws on an error reply. */
   async call(...request: Argument[]): Promise<Reply> {
     return this.expect((await this.send([request]))[0]!, String(request[0]))
   }
@@ -173,7 +176,7 @@ export class Server {
     return fieldsOf(await this.call('INFO', section))
   }
 
-  /** Calls `run` until it returns no error. */
+  /** Retries `run` until it returns no error, for up to OUTAGE_MS_MAX. */
   async repeat(run: () => Promise<Reply | Error | undefined>): Promise<void> {
     let endMs: number | undefined
     for (let error = await run(); error !== undefined; error = await run()) {
@@ -204,7 +207,7 @@ export function fieldsOf(info: Reply): Map<string, string> {
   return new Map([...String(info).matchAll(/^(\w+):(.*)$/gm)].map(([, name, value]) => [name!, value!]))
 }
 
-/** Keeps a few calls of `run` under way, so that the server works while this process does. */
+/** Keeps several calls to `run` in flight, so that the server and this process work in parallel. */
 export async function eachAtOnce<Item>(
   items: AsyncIterable<Item> | Iterable<Item>,
   run: (item: Item) => Promise<unknown>,
@@ -212,7 +215,7 @@ export async function eachAtOnce<Item>(
   const running: Promise<unknown>[] = []
   for await (const item of items) {
     const work = run(item)
-    // The failure is thrown when its turn comes.
+    // Avoid an unhandled rejection. The error is thrown when the promise is awaited.
     work.catch(() => {})
     if (running.push(work) >= AT_ONCE_MAX) await running.shift()
   }

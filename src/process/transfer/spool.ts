@@ -1,6 +1,7 @@
 /**
- * Spool [Adapter]: takes all that a primary sends at once, and keeps it in a file until the mesh has taken it. Redis disconnects a
- * replica that reads too slowly, and then the import would begin again. The file has no name, so nothing stays after a crash.
+ * Reads a replication stream as fast as it arrives and spools it to a file until the mesh consumes it. Redis
+ * disconnects a replica that reads too slowly, which would restart the import. The file is unlinked, so a crash leaves
+ * nothing behind.
  */
 import {
   closeSync,
@@ -18,7 +19,7 @@ import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { TransferError } from './server.ts'
 
-/** Of the free space at the start. The source may save its data on the same disk. */
+/** Fraction of the initially free disk space to use. The source may be saving its data to the same disk. */
 const DISK_SHARE = 0.5
 
 export class Spool {
@@ -71,7 +72,7 @@ export class Spool {
     return count
   }
 
-  /** Call it after the socket was destroyed. */
+  /** Must be called after the socket is destroyed. */
   close(): void {
     this.#failure = new TransferError('the transfer has ended')
     closeSync(this.#file)

@@ -24,7 +24,7 @@ interface Metadata {
   readonly counters: Request[]
 }
 
-/** `entry` comes from `readStream` (rdb/rdb-streams.ts). Each piece is one pipeline. */
+/** `entry` comes from `readStream` (rdb/rdb-streams.ts). Each batch is sent as one pipeline. */
 export function* streamPiecesOf(key: Buffer, entry: ByteWriter): Iterable<Request[]> {
   let piece: Request[] = []
   let bytes = 0
@@ -63,7 +63,7 @@ function editsOf(entry: ByteWriter): ByteReader {
   return new ByteReader(elements.bytes, elements.start, elements.stop)
 }
 
-/** Undefined after the last entry. The operands of the counters come next then. */
+/** Returns undefined after the last entry, leaving `input` positioned at the stream's counters. */
 function readEntry(input: ByteReader): Entry | undefined {
   if (input.u8() !== EDIT.append) return undefined
   const id = readId(input)
@@ -74,7 +74,7 @@ function readEntry(input: ByteReader): Entry | undefined {
 function readMetadata(key: Buffer, input: ByteReader): Metadata {
   while (readEntry(input) !== undefined);
   const [lastId, deletedId, added] = [readId(input), readId(input), input.f64()]
-  // One XSETID refuses a last id below the highest deleted one, but a stream can have that.
+  // A stream's last id can be below its highest deleted id, but a single XSETID rejects that, so it takes two.
   const higherId = lastId.compare(deletedId) < 0 ? deletedId : lastId
   const counters: Request[] = [
     ['XSETID', key, String(higherId), 'ENTRIESADDED', added, 'MAXDELETEDID', String(deletedId)],

@@ -1,6 +1,6 @@
 /**
- * Target [Adapter]: the mesh as an import writes it: stores and compares keys, and counts those that the mesh cannot hold. All
- * writes here may be repeated.
+ * The destination of an import: writes keys to the mesh, compares them, and tracks those that the mesh cannot store.
+ * All writes here are safe to retry.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -35,13 +35,16 @@ import { CHUNK_BYTES } from './rdb-input.ts'
 import { mayPass, type Request, type Server, TransferError } from './server.ts'
 import { streamPiecesOf } from './stream-pieces.ts'
 
-/** The most names that an import keeps of dirty keys, and of skipped ones. */
+/** Limit on the number of dirty keys, and of skipped keys, that an import tracks. */
 export const NAMES_MAX = 1_000_000
 export const IN_HIGH_DATABASE = `in a database above ${DATABASE_COUNT - 1}`
-/** The lease of the import. If the importer dies, keys expire again after this time. */
+/** Duration of the import's lease. If the importer crashes, expiry resumes after this time. */
 const SUSPENSION_MS = 15_000
 const RENEWAL_MS = 3000
-/** A longer payload would block a node, and may exceed its `proto-max-bulk-len`. Its value is written with ordinary commands. */
+/**
+ * A larger payload would block a node and might exceed its `proto-max-bulk-len`, so it is written with regular
+ * commands.
+ */
 const WHOLE_BYTES_MAX = 4 * CHUNK_BYTES
 const PIECE_ELEMENTS = 8192
 const ADDERS: Readonly<Record<number, string>> = {
@@ -56,7 +59,7 @@ export class Skipped {
   readonly names = new Set<string>()
   readonly #kinds = new Map<string, { count: number; readonly example: string }>()
 
-  /** `what` follows the word keys. */
+  /** `reason` completes the phrase "N keys ...". */
   add(name: Buffer, what: string): void {
     const text = name.toString('latin1')
     if (this.names.has(text)) return
@@ -75,7 +78,7 @@ export class Skipped {
       .join('; ')
   }
 
-  /** Throws unless the user has agreed to leave them out. */
+  /** Throws if keys were skipped without the user's consent (--skip). */
   assertAgreed(isAgreed: boolean): void {
     if (this.names.size > 0 && !isAgreed)
       throw new TransferError(`the mesh cannot hold ${this}. With --skip the import skips them`)
@@ -106,7 +109,10 @@ export class Target {
     return this.#send({ length: requests.length, bytes: encodeRequests(requests) }, database, keys.length)
   }
 
-  /** Only bytes wait for the replies. With the objects of all keys in flight, a quarter of the work would be garbage collection. */
+  /**
+   * Takes encoded requests so that no key objects stay alive while awaiting replies. Otherwise garbage collection would
+   * take a quarter of the CPU time.
+   */
   async #send(requests: EncodedRequests, database: number, keyCount: number): Promise<void> {
     const replies = await this.mesh.send(requests)
     this.mesh.expect(replies[0]!, 'SELECT')
@@ -125,7 +131,7 @@ export class Target {
     this.keyCount += keyCount
   }
 
-  /** The records of a file that are no keys. Redis 6 sends its scripts too. */
+  /** Handles RDB records other than keys, including the scripts that Redis 6 sends. */
   readonly writeOther = (record: RdbRecord): Promise<unknown> | undefined => {
     if (record.kind === 'foreign') this.skipped.add(record.name, record.what)
     if (record.kind === 'library') return this.mesh.call('FUNCTION', 'LOAD', 'REPLACE', record.source)
@@ -133,7 +139,7 @@ export class Target {
     return isScript ? this.mesh.call('SCRIPT', 'LOAD', record.value) : undefined
   }
 
-  /** Those of these keys of one database that the mesh does not have like that. What has expired counts as absent. */
+  /** Returns the keys, all from one database, whose value or expiry differs in the mesh. Expired keys count as absent. */
   async differing(keys: readonly DumpedKey[], errorMs = 0): Promise<DumpedKey[]> {
     const database = keys[0]?.database ?? DATABASE_COUNT
     if (database >= DATABASE_COUNT) return []
@@ -162,7 +168,10 @@ export class Target {
     )
   }
 
-  /** False: the value cannot be read. RPUSH must not run twice, so after a failure the key begins again. */
+  /**
+   * Writes a large value in batches. Returns false if it cannot be decoded. RPUSH is not idempotent, so a retry
+   * rewrites the whole key.
+   */
   async #writePieces(key: DumpedKey): Promise<boolean> {
     const entry = entryOfPayload(key.payload, false, new ByteWriter())
     if (typeof entry === 'string') return false
@@ -187,9 +196,12 @@ function lengthOf(key: DumpedKey): number {
   return key instanceof FileKey ? 1 + key.body.end - key.body.start + FOOTER_BYTES : key.payload.length
 }
 
-/** SET costs the mesh half of what RESTORE does. A compressed string stays so on its way. */
+/**
+ * Uses SET where possible, which costs half as much as RESTORE. Compressed strings use RESTORE and stay compressed in
+ * transit.
+ */
 function requestsOf(keys: readonly DumpedKey[]): Request[] {
-  // The requests point into this buffer, so it must not move.
+  // Reserve the space up front: the requests point into this buffer, so it must not be reallocated.
   const payloads = new ByteWriter()
   payloads.reserve(
     keys.reduce((sum, key) => sum + (key instanceof FileKey && !key.plain ? lengthOf(key) : 0), 0),
@@ -228,7 +240,7 @@ function keyOf(request: Buffer, database: number): DumpedKey {
   return { database, name, expiryMs: Number(String(words[2])), payload: words[3]! }
 }
 
-/** The latest expiry is kept as 2^63, which is one too many. */
+/** The maximum expiry rounds up to 2^63 as a double, which overflows an int64 by one. */
 function timeOf(expiryMs: number): Argument {
   return expiryMs < 2 ** 53 ? expiryMs : String(BigInt(expiryMs) - (expiryMs < 2 ** 63 ? 0n : 1n))
 }
@@ -277,8 +289,9 @@ function isEqual(one: DumpedKey, other: DumpedKey, nowMs: number, errorMs: numbe
 }
 
 /**
- * Keeps expiry and eviction of the mesh suspended until `signal` aborts. A key that ended here by its own clock would be wrong as
- * soon as the source extends it, so the import cannot go on after the lease has run out. `onBegun` is called once.
+ * Keeps expiry and eviction suspended in the mesh until `signal` aborts. A key that expired here would be missing if
+ * the source later extended its TTL, so the import fails if the lease lapses. `onBegun` is called once the suspension
+ * is in effect.
  */
 export async function suspendExpiry(mesh: Server, signal: AbortSignal, onBegun: () => void): Promise<void> {
   let endMs = Number.POSITIVE_INFINITY

@@ -1,6 +1,6 @@
 /**
- * Transfer commands [Adapter]: `hypercache import` and `hypercache export`. They are clients of the mesh. An import writes as any
- * client does, so no node has to own all slots, any node may die meanwhile, and the keys get their copies as all keys do.
+ * Implements `hypercache import` and `hypercache export` as ordinary clients of the mesh. Because an import uses normal
+ * writes, no node has to own all slots, any node may fail during it, and the keys are replicated as usual.
  */
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -19,7 +19,7 @@ import { type Address, Server, TransferError } from './server.ts'
 import { suspendExpiry, Target } from './target.ts'
 
 const BEGINNINGS_MAX = 3
-/** The writes of the closed connection end within this time. */
+/** Time allowed for a closed connection's in-flight writes to finish. */
 const SETTLE_MS = 1000
 const INCOMPLETE = 'The mesh may hold a part of the data. Empty it with FLUSHALL before the next import.'
 
@@ -61,7 +61,7 @@ function addressOfMesh({ config, flags, terminal }: Invocation): Address {
   }
 }
 
-/** Undefined: the operand names a file. */
+/** Parses the source URL. Returns undefined if the operand is a file path. */
 function addressOfSource({ config, operand, terminal }: Invocation): Address | undefined {
   if (!/^\w+:\/\//.test(operand)) return undefined
   const usage = new Failure(
@@ -81,7 +81,7 @@ function addressOfSource({ config, operand, terminal }: Invocation): Address | u
   return { host: hostname.replace(/^\[|\]$/g, ''), port: Number(port || 6379), credentials, tls }
 }
 
-/** Never ends, unless the user stops the program. Call `end` afterwards. */
+/** Returns a promise that never resolves, and rejects on SIGINT or SIGTERM. Call `end` to remove the handlers. */
 function interruption(): { readonly signalled: Promise<never>; end(): void } {
   let onSignal!: () => void
   const signalled = new Promise<never>((_, reject) => {
@@ -139,7 +139,7 @@ async function assertFree(mesh: Server, mayHaveKeys: boolean): Promise<void> {
     )
 }
 
-/** `stopping` is aborted when the work has ended, or must end. */
+/** Runs `work` while expiry is suspended in the mesh. `stopping` is aborted when the work finishes or has to stop. */
 async function whileSuspended(
   mesh: Server,
   stopping: AbortController,
@@ -159,7 +159,7 @@ async function whileSuspended(
   } finally {
     end()
     stopping.abort()
-    // A live import lets the writers of its source go on.
+    // Give a live import time to unpause its source.
     await Promise.allSettled([
       suspension,
       Promise.race([working, sleep(SETTLE_MS, undefined, { ref: false })]),
@@ -198,7 +198,7 @@ function withSkipped(result: string, { skipped }: Target): string {
   return skipped.names.size === 0 ? result : `${result}\nSkipped: ${skipped}.`
 }
 
-/** The end of the input is no wish: a service has none. */
+/** Resolves on Enter or SIGUSR2. EOF on stdin does not count, because a service runs without input. */
 function switchWanted(): Promise<void> {
   const lines = createInterface({ input: process.stdin })
   return new Promise<void>((resolve) => {

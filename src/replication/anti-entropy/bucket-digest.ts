@@ -1,17 +1,18 @@
 /**
- * Bucket digest [Rule]: a digest that is finer than a slot's. The keys of a slot are put into buckets, by a hash that all nodes
- * compute alike, and each bucket has a sum. Two owners that differ in one key of a million list only the keys in its bucket.
+ * Digests at a finer granularity than a slot. A slot's keys are divided into buckets by a hash that is the same on all
+ * nodes, and each bucket has a checksum. Two owners that differ in one key out of a million only need to list the keys
+ * in its bucket.
  *
- * Both owners count as of the same moment, which the request names. Both leave out what is just changing, even if one of them has
- * seen the change: versions so young that their effects may be on their way, entries that are about to expire, and removals old
- * enough to be forgotten. The moment is a mesh time, like the versions. Expiries are wall times, so the request also names the wall time
- * of the primary (docs/inside/clocks.md).
+ * Both owners compute their digests as of the same time, given in the request. Both exclude data that is in flux, even
+ * if one of them has already seen the change: versions recent enough that their effects may be in flight, entries about
+ * to expire, and tombstones old enough to be purged. The time is mesh time, like the versions. Expiries use wall time,
+ * so the request also carries the primary's wall time (docs/inside/clocks.md).
  */
 import type { Entries } from '../../store/entries.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import type { Tombstones } from '../../store/tombstones.ts'
 
-/** Younger versions are left to their effects and hints. */
+/** Versions newer than this are left to normal replication and hinted handoff. */
 export const FRESH_MS = 2000
 /** Entries that expire within this time are left out. */
 const EXPIRING_MS = 5000
@@ -19,7 +20,7 @@ export const BITS_MAX = 16
 const KEYS_PER_BUCKET = 4
 const REMOVED = 0x2545f491
 
-/** log2 of the number of buckets for a slot with so many keys. */
+/** Returns log2 of the bucket count for a slot with this many keys. */
 export function bitsFor(keys: number): number {
   let bits = 0
   while (bits < BITS_MAX && KEYS_PER_BUCKET << bits < keys) bits++
@@ -41,7 +42,7 @@ export function bucketOf(hash: number, bits: number): number {
   return bits === 0 ? 0 : hash >>> (32 - bits)
 }
 
-/** Is the version so old that every owner has it, unless an effect was lost? */
+/** True if the version is old enough that every owner should have it, unless an effect was lost. */
 export function isOldEnough(version: number, asOfMs: number): boolean {
   return wallMsOf(version) <= asOfMs - FRESH_MS
 }
@@ -52,7 +53,7 @@ export function countsEntry(entries: Entries, ref: number, asOfMs: number, expir
   return isOldEnough(entries.versionOf(ref), asOfMs)
 }
 
-/** Tombstones of expired keys do not count, because each owner makes its own. Nor do those that a flush mark covers. */
+/** Excludes tombstones of expired keys, which each owner creates independently, and those covered by a flush mark. */
 export function countsRemoval(
   tombstones: Tombstones,
   ref: number,
@@ -64,7 +65,7 @@ export function countsRemoval(
   return isOldEnough(tombstones.entries.versionOf(ref), asOfMs)
 }
 
-/** Adds an entry, or a removal, to the sums of its slot's buckets: two per bucket, from `first` on. */
+/** Adds an entry or tombstone to its bucket's two checksum words. `first` is the index of the slot's first bucket. */
 export function addToDigest(
   sums: Int32Array,
   first: number,

@@ -1,6 +1,6 @@
 /**
- * Bucket scan [Rule]: what a comparison collects while it scans slots: the sums of their buckets, and the versions in the
- * chosen buckets. Both are as of one moment; bucket-digest.ts says what counts.
+ * The slot scans used by an anti-entropy comparison: one computes bucket checksums, and the other lists the versions in
+ * selected buckets. Both run as of a fixed time, and bucket-digest.ts defines what they include.
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Entries } from '../../store/entries.ts'
@@ -11,10 +11,10 @@ import { countsEntry, countsRemoval, isOldEnough } from './bucket-digest.ts'
 import type { KeyBuckets } from './key-buckets.ts'
 import type { SlotScan } from './slot-scan.ts'
 
-/** Bytes in one list of versions. The rest is found again once these versions have been exchanged. */
+/** Size limit of a version list. The remaining differences are found again after these have been exchanged. */
 const LIST_BYTES_MAX = 4 * 1024 * 1024
 
-/** One of the two owners may have forgotten older removals already. */
+/** Older tombstones may already have been purged by one of the two owners. */
 function oldestRemovalMs(space: Keyspace, asOfMs: number): number {
   return asOfMs - tombstoneAgeMs(space)
 }
@@ -43,7 +43,7 @@ export function bucketDigestOf(
 /** The versions in the chosen buckets, including entries that are about to expire. */
 export class BucketList {
   readonly out = new ByteWriter()
-  /** The list is full, and there are more versions. */
+  /** True if versions were omitted because the list is full. */
   isCut = false
   readonly #space: Keyspace
   readonly #buckets: KeyBuckets

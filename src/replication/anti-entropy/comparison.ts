@@ -1,11 +1,12 @@
 /**
- * Comparison [Machine]: compares this node with one other owner, over the slots they share, and repairs what differs:
+ * One anti-entropy session: compares the slots that this node shares with another owner and repairs the differences.
  *
- *   root equal? over : level by level down to the slots that differ -> portions of those, one after the other:
- *   sums of buckets -> versions in the buckets that differ -> push what the other owner lacks, pull what is missing here
+ *   1. Compare the Merkle roots. If they differ, descend level by level to the differing slots.
+ *   2. For each batch of those slots, compare bucket checksums, then the versions in the differing buckets.
+ *   3. Push what the peer is missing and pull what this node is missing.
  *
- * One request is under way at a time, and each waits for the byte budget of the tick. An entry that the other owner may have
- * deleted is not pushed on this node's word alone: the zombie check asks all owners about it (zombie-check.ts).
+ * One request is in flight at a time, throttled by a per-tick byte budget. An entry that the peer may have deleted is
+ * not pushed based on this node's copy alone: the zombie check first queries all owners (zombie-check.ts).
  */
 import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -30,13 +31,16 @@ const PORTION_SLOTS = 1024
 const NO_FIELDS: readonly number[] = []
 
 export interface ComparisonParts extends MerkleReplyParts {
-  /** Calls `next` when the byte budget allows more work, in this tick or a later one. `bytes`: moved since the last call. */
+  /**
+   * Calls `next` when the byte budget allows, in this tick or a later one. `bytes` is the amount transferred since the
+   * last call.
+   */
   readonly pace: (bytes: number, next: () => void) => void
-  /** Possibly deleted keys: the other owner does not know them, and may have forgotten their removal. */
+  /** Called with keys that the peer does not have, and whose tombstones it may have purged. */
   readonly onPossiblyDeleted: (keys: readonly KeyName[]) => void
   /**
-   * The other owner lacks writes whose hints were dropped. So the latest writes are compared too. Usually they are left out,
-   * because their effects may be on their way.
+   * True if the peer is missing writes whose hints were dropped. Recent writes are then compared too. Normally they are
+   * excluded, because their effects may still be in flight.
    */
   readonly isUrgent: boolean
 }
@@ -46,7 +50,7 @@ export interface ComparisonResult {
   isDone: boolean
   slotsCompared: number
   slotsDiffering: number
-  /** Of those, the slots in which only entries that are just changing differ. */
+  /** Differing slots in which only entries in flux differ. */
   slotsMoving: number
   keysListed: number
   keysPulled: number
@@ -62,12 +66,12 @@ interface Differing {
 
 export class Comparison {
   readonly peerId: string
-  /** -1: all slots. */
+  /** The slot to compare, or -1 for all slots. */
   readonly slot: number
   /** In mesh time, like the ages of tombstones. */
   readonly startedMs: number
   readonly tree = new MerkleTree()
-  /** Slots that could not be compared, or not be made equal. */
+  /** Slots that could not be compared or repaired. */
   readonly open = new Set<number>()
   readonly result: ComparisonResult = {
     isDone: true,
@@ -85,7 +89,7 @@ export class Comparison {
   readonly #parts: ComparisonParts
   readonly #done: (repair: Comparison) => void
   readonly #keyState: KeyState
-  /** The fingerprint of the placement that decides which slots are shared. An owner with another one refuses the requests. */
+  /** Fingerprint of the placement that determines the shared slots. A peer with a different one refuses the requests. */
   readonly #fingerprint: number
   readonly #summary = new SlotSummary()
   readonly #theirs = new SlotSummary()
@@ -93,7 +97,7 @@ export class Comparison {
   #asOfMs = 0
   #bytesSincePaced = 0
 
-  /** `done` follows exactly once, not within the call. */
+  /** `done` is called exactly once, asynchronously. */
   constructor(parts: ComparisonParts, peerId: string, slot: number, done: (repair: Comparison) => void) {
     this.#parts = parts
     this.peerId = peerId
@@ -115,7 +119,7 @@ export class Comparison {
     else this.#queryTree(LEAF_LEVEL, [leafParentOf(this.slot)])
   }
 
-  // Which slots differ
+  // Finding the differing slots
 
   #queryTree(level: number, parents: readonly number[]): void {
     const body = new ByteWriter()
@@ -167,7 +171,7 @@ export class Comparison {
     return true
   }
 
-  // What differs in them
+  // Finding the differing keys
 
   #takePortion(): void {
     if (this.#differing.length === 0) return this.#end()
@@ -206,7 +210,7 @@ export class Comparison {
     return true
   }
 
-  /** Skips these slots: only entries that are just changing differ there. */
+  /** Skips slots in which only entries in flux differ. */
   #passOver(slotCount: number): void {
     this.result.slotsMoving += slotCount
     this.#go(() => this.#takePortion())
@@ -259,8 +263,8 @@ export class Comparison {
     while (list.next()) {
       this.result.keysListed++
       if (list.isNewerThanHere(keyState)) {
-        // A possibly deleted key is not pulled: its holder checks it when it begins a comparison itself.
-        // It may be a write that this node has missed, so the slot does not count as equal.
+        // Do not pull a possibly deleted key: the peer checks it during its own comparison. It could also be a write
+        // that this node missed, so the slot stays unresolved.
         if (!list.isEntry || !isPossiblyDeleted(space, keyState, list.version)) note(pulls, list)
         else this.open.add(space.groups.slotOf(list.bytes, list.start, list.end))
       } else if (list.isOlderThanHere(keyState) && isOldEnough(keyState.version, this.#asOfMs)) {
@@ -292,7 +296,7 @@ export class Comparison {
         this.#note(pulled.bytes)
         const hasMore = isCut && sent.isDone && pulled.isDone && pushed + pulled.keys > 0
         if (isCut && !hasMore) this.#leaveOpen(buckets)
-        // If the lists were cut short, compare again: the next lists leave out what has just been exchanged.
+        // If the lists were truncated, compare again. The next lists omit the buckets that were just repaired.
         this.#go(() => (hasMore ? this.#compare(buckets) : this.#takePortion()))
       })
     })
@@ -319,7 +323,7 @@ export class Comparison {
       if (!read(new ByteReader(outcome.bytes, outcome.start, outcome.end))) this.#fail()
     }
     const words = [this.#fingerprint, ...fields]
-    // A tree is read off at once: an owner out of reach is found out soon, if somebody waits for this repair.
+    // Tree requests need no scan, so an urgent repair uses a short deadline to detect an unreachable peer quickly.
     const deadlineMs = this.#parts.isUrgent && verb === verbs.tree ? exchange.deadlineMs() : DEADLINE_MS
     exchange.peers.request(this.peerId, verb, words, body.bytes, deadlineMs, done, 0, body.length)
   }
@@ -335,7 +339,7 @@ export class Comparison {
     this.#parts.pace(bytes, next)
   }
 
-  /** Leaves all shared slots open: nothing is known about those that have not been compared yet. */
+  /** Marks all shared slots as unresolved, since nothing is known about those not yet compared. */
   #fail(): void {
     this.hasFailed = true
     for (let slot = 0; slot < this.tree.isShared.length; slot++)

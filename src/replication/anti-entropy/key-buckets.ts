@@ -1,9 +1,10 @@
 /**
- * Key buckets [Machine + codec]: some slots, each cut into its own number of buckets (bucket-digest.ts). The buckets of all
- * slots are numbered in one row. Each has its sums, and may be chosen for a list of versions.
+ * A set of slots, each divided into its own number of buckets (bucket-digest.ts), and its wire format. Buckets are
+ * numbered consecutively across the slots. Each has a checksum and can be selected for version listing.
  *
- *   { u16 slot | u8 bits }*                                 the request for sums; reply: { i32 | i32 }* per bucket
- *   u16 count | { u16 slot | u8 bits | u32 count | { u16 bucket }* }*                          the chosen buckets
+ *   checksum request   { u16 slot | u8 bits }*
+ *   checksum reply     { i32 | i32 }* per bucket
+ *   selected buckets   u16 count | { u16 slot | u8 bits | u32 count | { u16 bucket }* }*
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -11,12 +12,12 @@ import type { Entries } from '../../store/entries.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { addToDigest, BITS_MAX, bucketOf, keyHash } from './bucket-digest.ts'
 
-/** In one request: half a megabyte of sums. */
+/** Limit per request, which amounts to 512 KiB of checksums. */
 const BUCKETS_MAX = 1 << BITS_MAX
 
 export class KeyBuckets {
   readonly slots: number[] = []
-  /** Buckets of all slots together. */
+  /** Total number of buckets across all slots. */
   count = 0
   readonly #bits: number[] = []
   readonly #firsts: number[] = []
@@ -24,7 +25,7 @@ export class KeyBuckets {
   #sums = new Int32Array(0)
   #isChosen = new Uint8Array(0)
 
-  /** False: there would be too many buckets. */
+  /** Returns false if the slot's buckets would exceed the limit. */
   add(slot: number, bits: number): boolean {
     if (this.count + (1 << bits) > BUCKETS_MAX) return false
     this.slots.push(slot)
@@ -57,7 +58,7 @@ export class KeyBuckets {
     for (const sum of this.#sums) out.u32(sum)
   }
 
-  /** Chooses the buckets whose sums differ from those of another owner. Returns how many; -1: the sums are malformed. */
+  /** Selects the buckets whose checksums differ from the peer's. Returns their count, or -1 if the input is malformed. */
   choose(input: ByteReader): number {
     if (this.#sums.length !== 2 * this.count) assertionFailed('Buckets are scanned before they are compared.')
     this.#isChosen = new Uint8Array(this.count)
@@ -93,7 +94,7 @@ export class KeyBuckets {
     return buckets
   }
 
-  /** Reads slots until the end of the input. Undefined: the request is malformed. */
+  /** Reads slots until the end of the input. Returns undefined if the request is malformed. */
   static readQuestion(input: ByteReader): KeyBuckets | undefined {
     const buckets = new KeyBuckets()
     while (!input.isAtEnd) if (!buckets.#readSlot(input)) return undefined

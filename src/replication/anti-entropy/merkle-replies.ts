@@ -1,15 +1,16 @@
 /**
- * Merkle replies [Machine]: the replying side of a comparison. It sends nodes of the Merkle tree of the shared slots, then sums
- * of the buckets of slots that differ, then the versions in the buckets that differ.
+ * The responder side of an anti-entropy comparison. It serves Merkle tree nodes for the shared slots, then bucket
+ * checksums for the differing slots, then the versions in the differing buckets.
  *
- *   tree     16 f64 flush marks | f64 forgotten up to | { u16 parent }*
- *            -> the same head | { i32 | i32 }* of all children, or of slots { u8 comparable | summary | u32 keys }*
+ *   tree     header (16 f64 flush marks | f64 purged up to) | { u16 parent }*
+ *            -> header | { i32 | i32 }* per child, or per slot { u8 comparable | summary | u32 keys }*
  *   bucket-digests
- *            f64 as of | f64 expired up to | request of key-buckets.ts           -> their sums
- *   compare  f64 as of | chosen buckets | list of versions
- *            -> { u32 count | { u32 number }* }: wanted, older than here, possibly deleted | u8 cut short | list of versions
+ *            f64 as of | f64 expired up to | checksum request (key-buckets.ts)
+ *            -> bucket checksums
+ *   compare  f64 as of | selected buckets | version list
+ *            -> { u32 count | { u32 index }* }*: wanted, outdated, possibly deleted | u8 truncated | version list
  *
- * A request changes nothing here except the marks, which travel in the heads.
+ * Requests do not modify local state, except by applying the marks in the header.
  */
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
@@ -29,17 +30,17 @@ import type { SlotScans } from './slot-scan.ts'
 
 export interface MerkleReplyParts extends OwnerParts {
   readonly scans: SlotScans
-  /** Has this node recovered the slot, so that a comparison makes sense? */
+  /** True if this node has recovered the slot, so that comparing it is meaningful. */
   mayCompare(slot: number): boolean
 }
 
-/** Writes the flush marks, and the version up to which removals are forgotten. */
+/** Writes the flush marks and the version up to which tombstones have been purged. */
 export function writeHead(space: Keyspace, out: ByteWriter): void {
   writeMarks(space, out)
   out.f64(space.tombstones?.purgedUpTo ?? 0)
 }
 
-/** False: some mark is impossible. */
+/** Reads the header and applies its marks. Returns false if any is invalid. */
 export function takeHead(input: ByteReader, space: Keyspace, replica: Replica, nowMs: number): boolean {
   if (!takeMarks(input, space, (database, version) => replica.onFlush(database, version, nowMs))) return false
   const purgedUpTo = input.f64()
@@ -129,7 +130,7 @@ export class MerkleReplies {
     const buckets = KeyBuckets.readChosen(input)
     if (buckets === undefined) return from.fail(correlation, 'not a list of buckets')
     const { space, scans } = this.#parts
-    // The bytes of the request are gone when a long scan ends: read its list of versions now.
+    // Read the version list now, because the request buffer is no longer valid by the time a long scan ends.
     const out = new ByteWriter()
     if (!this.#writeDifferences(new VersionList(input), asOfMs, out))
       return from.fail(correlation, 'not a list of versions')
@@ -164,7 +165,7 @@ export class MerkleReplies {
     return !list.isBroken
   }
 
-  /** `#keyState` has looked up the key. */
+  /** Requires `#keyState` to hold the lookup result for this key. */
   #isLate(slot: number, { term, version }: VersionList): boolean {
     const { mayCompare, space } = this.#parts
     if (isDeleted(space, this.#keyState, slot, version, term)) return true

@@ -1,11 +1,12 @@
 /**
- * Merkle tree [Machine]: the slots that two owners share, as a tree of sums. Equal nodes mean equal contents of all slots below.
- * The leaves are the running digests of the slots. So the tree takes one pass over 16384 numbers, and is never stored:
+ * A Merkle tree over the slots that two owners share. Equal tree nodes imply equal contents in all slots below them.
+ * The leaves are the incrementally maintained slot digests, so a level is computed in one pass over 16384 values and
+ * the tree is never stored:
  *
- *   level 0: all shared slots   1: parts of 512 slots   2: parts of 16   3: the slots, as summaries
+ *   level 0: all shared slots   1: groups of 512 slots   2: groups of 16   3: per-slot summaries
  *
- * A slot that only one of the two nodes owns adds nothing: trees over all slots of a node would always differ, and prove nothing.
- * Both owners must use the same placement, which requests name.
+ * Slots owned by only one of the two nodes are excluded, or the trees would always differ. Both owners must use the
+ * same placement, whose fingerprint is included in each request.
  */
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
@@ -13,7 +14,7 @@ import type { SlotRoles } from '../ownership/slot-roles.ts'
 
 /** The simulator may run with fewer slots. */
 const SLOT_BITS = Math.log2(SLOT_COUNT)
-/** By level: log2 of the number of slots below a node. */
+/** For each level, log2 of the number of slots below a tree node. */
 const SHIFTS = [SLOT_BITS, Math.min(9, SLOT_BITS), 4, 0] as const
 export const LEAF_LEVEL = 3
 
@@ -33,13 +34,13 @@ export function leafParentOf(slot: number): number {
 }
 
 export class MerkleTree {
-  /** 1: both nodes own the slot. */
+  /** 1 for each slot that both nodes own. */
   readonly isShared = new Uint8Array(SLOT_COUNT)
   sharedCount = 0
-  /** Two sums per node, side by side, of the level measured last. */
+  /** Two adjacent checksum words per tree node, for the most recently computed level. */
   readonly sums = new Int32Array(2 * nodeCount(LEAF_LEVEL - 1))
 
-  /** Notes the slots that this node shares with the peer. */
+  /** Determines the slots that this node shares with the peer. */
   share(roles: SlotRoles, peerId: string): void {
     const isIn = roles.groups.map(({ peerIds }) => (peerIds.includes(peerId) ? 1 : 0))
     this.sharedCount = 0

@@ -1,14 +1,16 @@
 /**
- * Anti-entropy schedule [Machine]: when this node compares itself with which owner: with one at a time (comparison.ts), and
- * with each of them once per interval. So whatever effects and hints have missed is repaired within that time.
+ * Schedules anti-entropy comparisons (comparison.ts). This node compares with one owner at a time, and with each at
+ * least once per interval, so anything that replication and hinted handoff missed is repaired within that time.
  *
- *   owners have changed, or one is back -> soon                   a comparison repaired keys, or is the first to fail -> soon
- *   any other comparison -> twice the last pause, up to 0.6 to 0.8 intervals
- *   by hand (MESH REPAIR) -> before all that is due               an owner lacks writes whose hints were dropped -> at once
+ *   owners changed, or one came back                       -> soon
+ *   a comparison repaired keys, or was the first to fail   -> soon
+ *   any other comparison                                   -> twice the last delay, up to 0.6 to 0.8 intervals
+ *   manual request (MESH REPAIR)                           -> ahead of all scheduled comparisons
+ *   an owner is missing writes whose hints were dropped    -> immediately
  *
- * Differences come in bursts, so the schedule is adaptive. It never backs off beyond the interval: a difference must not last
- * longer than the directive says. Clients come first: each tick has a byte budget, and while the event loop lags, no comparison
- * begins or goes on.
+ * Differences come in bursts, so the schedule is adaptive. It never backs off beyond the configured interval, which
+ * bounds how long a difference can last. Clients have priority: each tick has a byte budget, and no comparison starts
+ * or continues while the event loop is lagging.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -16,22 +18,28 @@ import type { SlotRoles } from '../ownership/slot-roles.ts'
 import { Comparison, type ComparisonParts, type ComparisonResult } from './comparison.ts'
 
 export interface AntiEntropyLimits {
-  /** Longest pause before the next comparison with the same owner, in intervals. The rest of the interval is for the repairs. */
+  /**
+   * Range of the maximum delay between comparisons with one owner, as a fraction of the interval. The remainder is left
+   * for the repair itself.
+   */
   restShareMin: number
   restShareMax: number
-  /** Comparisons begin at random within this time after a change of owners, so that they do not all begin at once. It is also the shortest pause. */
+  /**
+   * Jitter window for comparisons after an ownership change, so that they do not all start together. Also the minimum
+   * delay.
+   */
   soonMs: number
-  /** Bytes sent and received between two ticks. */
+  /** Budget for bytes sent and received per tick. */
   bytesPerTick: number
   /** A tick that comes this late means that the event loop is busy. */
   lagMs: number
-  /** How many comparisons that an operator has requested may wait. */
+  /** Maximum number of queued operator-requested comparisons. */
   queuedMax: number
 }
 
 export interface AntiEntropyParts extends Omit<ComparisonParts, 'pace' | 'isUrgent'> {
   readonly repaired: RepairedSlots
-  /** Differences are to be repaired within this time; 0: only by hand. */
+  /** Differences should be repaired within this time. 0 disables automatic repair. */
   intervalMs(): number
   /** This node is ready, and none of its slots is recovering. */
   mayStart(): boolean
@@ -43,9 +51,9 @@ export interface ComparisonRow {
   readonly state: 'waiting' | 'running' | 'away'
   readonly intervalMs: number
   readonly dueInMs: number
-  /** Since the last comparison ended; -1: there was none. */
+  /** Time since the last comparison ended, or -1 if there was none. */
   readonly comparedMsAgo: number
-  /** `moving`: only entries that were just changing differed. */
+  /** `moving` means that only entries in flux differed. */
   readonly outcome: 'none' | 'clean' | 'moving' | 'dirty' | 'failed'
   readonly slotsLeft: number
 }
@@ -61,9 +69,12 @@ interface Pair {
 
 interface RepairJob {
   readonly peerId: string
-  /** -1: all slots. */
+  /** The slot to compare, or -1 for all slots. */
   readonly slot: number
-  /** The owner lacks writes, also the latest, and somebody waits until it has them. */
+  /**
+   * Set for an urgent repair: the peer is missing writes, including recent ones, and the caller is waiting for the
+   * result.
+   */
   readonly done?: (isDone: boolean) => void
 }
 
@@ -73,7 +84,7 @@ export interface DurationStep {
 }
 
 const DURATION_STEPS = 24
-/** A shortened pause lasts at least so many times as long as the comparison before it, which may have read all keys. */
+/** A shortened delay is at least this multiple of the previous comparison's duration, since that may have read all keys. */
 const PAUSE_PER_DURATION_MIN = 4
 
 export class AntiEntropy {
@@ -110,7 +121,7 @@ export class AntiEntropy {
   readonly #jobs: RepairJob[] = []
   #running: Comparison | null = null
   #startedMs = 0
-  /** The next step of the comparison under way, while it waits for the byte budget. */
+  /** The running comparison's next step, while it waits for byte budget. */
   #parked: (() => void) | null = null
   #bytesLeft = 0
   #tickedMs = Number.NEGATIVE_INFINITY
@@ -131,7 +142,7 @@ export class AntiEntropy {
     return this.#running !== null
   }
 
-  /** Owners have changed, or other owners can be reached now: earlier results say little. */
+  /** Reschedules all comparisons if the owners or their reachability changed, since earlier results are then stale. */
   onMembers(): void {
     const { roles } = this.#parts
     const ids = new Set(roles.groups.flatMap(({ peerIds }) => peerIds))
@@ -167,8 +178,8 @@ export class AntiEntropy {
   }
 
   /**
-   * This owner lacks writes whose hints were dropped: compares all slots with it before all that is due. `done(true)`: it has
-   * them, except in slots that one of the two is recovering, which learns them anyway.
+   * Queues an urgent comparison of all slots with a peer that is missing writes whose hints were dropped. `done(true)`
+   * means that it now has them, except in slots that either node is recovering, where recovery transfers them anyway.
    */
   repairPeer(peerId: string, done: (isDone: boolean) => void): void {
     this.#jobs.unshift({ peerId, slot: -1, done })
@@ -214,7 +225,7 @@ export class AntiEntropy {
 
   #startNext(nowMs: number): void {
     const mayStart = this.#parts.mayStart()
-    // An owner that lacks writes does not wait for this node's recovery: slots that recover are left out.
+    // An urgent repair does not wait for this node's recovery. It skips the recovering slots.
     while (mayStart || this.#jobs[0]?.done !== undefined) {
       const job = this.#jobs.shift()
       if (job === undefined) break
@@ -278,7 +289,7 @@ export class AntiEntropy {
     if (slot !== -1) return
     const { restShareMax, restShareMin, soonMs } = this.limits
     const restShare = restShareMin + (restShareMax - restShareMin) * this.#random()
-    // A comparison that failed has waited, not worked.
+    // A failed comparison spent its time waiting, so its duration does not count.
     const workedMs = outcome === 'failed' ? 0 : nowMs - this.#startedMs
     const shortestMs = Math.max(soonMs, PAUSE_PER_DURATION_MIN * workedMs)
     const backoffMs = Math.max(shortestMs, isFault ? 0 : 2 * pair.pauseMs)
@@ -322,8 +333,8 @@ function only(isShared: Uint8Array, slot: number): Uint8Array {
 }
 
 /**
- * Counts durations in steps that double, from one millisecond on. It reports them as LATENCY HISTOGRAM does for commands: each
- * step includes those before it, and steps that add nothing are left out.
+ * A duration histogram with power-of-two buckets, starting at 1 ms. As in LATENCY HISTOGRAM, the reported counts are
+ * cumulative and empty buckets are omitted.
  */
 class DurationHistogram {
   readonly #counts = new Float64Array(DURATION_STEPS)
@@ -345,17 +356,20 @@ class DurationHistogram {
   }
 }
 
-/** The version of another node's write may be this much older than the moment it arrived here. */
+/** Allowed gap between the version timestamp of another node's write and its arrival here. */
 export const CLOCK_SLACK_MS = 120_000
 
 /**
- * When each slot was last found equal, or made equal, with each of its other owners. A removal may be forgotten once that has
- * happened with all of them since: then no owner holds an older value any more.
+ * Tracks when each slot was last verified or repaired against each of its other owners. A tombstone can be purged once
+ * that has happened with all of them since the deletion, because no owner can then still hold an older value.
  */
 export class RepairedSlots {
   readonly #sinceMs = new Map<string, Float64Array>()
 
-  /** As of `atMs`, the peer and this node held the same in all slots marked in `isShared`, except for those in `open`. */
+  /**
+   * Records that, as of `atMs`, the peer and this node matched in all slots marked in `isShared`, except those in
+   * `unresolved`.
+   */
   note(peerId: string, atMs: number, isShared: Uint8Array, open: ReadonlySet<number>): void {
     let times = this.#sinceMs.get(peerId)
     if (times === undefined) this.#sinceMs.set(peerId, (times = new Float64Array(SLOT_COUNT)))
@@ -363,14 +377,14 @@ export class RepairedSlots {
       if (isShared[slot] === 1 && !open.has(slot)) times[slot] = atMs
   }
 
-  /** Has the slot been found or made equal with every other owner since then? */
+  /** True if the slot has been verified or repaired against every other owner since `ms`. */
   isSince(slot: number, ms: number, roles: Pick<SlotRoles, 'peersOf'>): boolean {
     return roles
       .peersOf(slot)
       .every((peerId) => (this.#sinceMs.get(peerId)?.[slot] ?? 0) >= ms + CLOCK_SLACK_MS)
   }
 
-  /** The peer is no member any more: if it comes back, it has to be compared with anew. */
+  /** Called when the peer is no longer a member. If it rejoins, it has to be compared again. */
   forget(peerId: string): void {
     this.#sinceMs.delete(peerId)
   }

@@ -1,23 +1,23 @@
 /**
- * Slot scan [Machine]: visits every entry and every tombstone of some slots without blocking the node for long: at once while
- * the budget of this tick lasts, else a portion per tick. An entry that changes between two portions is visited before or
- * after its change, or not at all. Scans leave out entries that are just changing anyway.
+ * Visits every entry and tombstone in a set of slots without blocking the node for long. A scan runs immediately while
+ * the tick's budget lasts and continues on later ticks. An entry that changes between steps may be visited before the
+ * change, after it, or not at all. That is acceptable, because comparisons exclude recently changed entries anyway.
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { Entries } from '../../store/entries.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 
 export interface SlotScanLimits {
-  /** Keys visited between two ticks, by all scans together: a few milliseconds of work. */
+  /** Keys visited per tick across all scans, which amounts to a few milliseconds of work. */
   keysPerTick: number
   keysPerStep: number
-  /** Scans that may wait; more are refused. */
+  /** Maximum number of queued scans. */
   scansMax: number
 }
 
 export interface SlotScan {
   readonly slots: readonly number[]
-  /** `at` is the slot's place in `slots`. The visitor must not change the keyspace. */
+  /** `at` is the slot's index in `slots`. The visitor must not modify the keyspace. */
   visit(at: number, entries: Entries, ref: number, isEntry: boolean): void
   done(): void
 }
@@ -45,7 +45,7 @@ export class SlotScans {
     return this.#waiting.length
   }
 
-  /** `done` follows, perhaps within the call. False: too many scans wait. */
+  /** Starts or queues a scan, whose `done` may be called synchronously. Returns false if the queue is full. */
   start(walk: SlotScan): boolean {
     if (this.#waiting.length >= this.limits.scansMax) return false
     this.#waiting.push({ walk, at: 0, isAmongRemovals: false, hash: 0 })

@@ -1,11 +1,12 @@
 /**
- * Zombie check [Machine]: this node holds entries that another owner does not know, and that are as old as removals forgotten by
- * now. Were they deleted? All owners are asked for their versions of these keys. A quorum holds every confirmed write. So:
+ * Prevents deleted keys from being resurrected. If this node has an entry that another owner lacks, and the entry is as
+ * old as tombstones that have since been purged, it may have been deleted. All owners are then queried for their
+ * version of the key. Every committed write is on a quorum, so:
  *
- *   a quorum holds the entry        it was not deleted: owners that lack it are sent it, and take it
- *   an owner has a newer version    the newer version is fetched
- *   a quorum cannot hold the entry  it was deleted, or never confirmed: it is deleted here too
- *   else                            some owner cannot be reached: the entry stays, and the next comparison finds it again
+ *   a quorum has the entry          it was not deleted: push it to the owners that lack it
+ *   an owner has a newer version    fetch the newer version
+ *   a quorum cannot have the entry  it was deleted or never committed: delete it here too
+ *   otherwise                       an owner is unreachable: keep the entry until the next comparison
  */
 import { assertionFailed } from '../../assertion.ts'
 import { supersedes } from '../../store/conflict-rule.ts'
@@ -15,7 +16,7 @@ import { type OwnedKey, pushTo, queryVersions } from '../owner-queries/key-versi
 import { STANDS_AS_ENTRY, STANDS_AS_TOMBSTONE, STANDS_NOWHERE } from '../owner-queries/owner-replies.ts'
 import type { KeyName } from '../peer-port.ts'
 
-/** Keys being checked at the same time. More are found again when their slots are compared next. */
+/** Limit on keys checked concurrently. The rest are found again by the next comparison. */
 const KEYS_MAX = 16_384
 
 interface PossibleZombie extends OwnedKey {
@@ -45,7 +46,10 @@ export class ZombieCheck {
     return this.#queriedCount
   }
 
-  /** `areHeld`: a quorum holds all of these entries. `done` is called within the call if there is nothing to ask about. */
+  /**
+   * `areHeld` is true if a quorum has all of these entries. `done` is called synchronously if there is nothing to
+   * query.
+   */
   resolve(keys: readonly KeyName[], done: (areHeld: boolean) => void = () => {}): void {
     const late = keys.slice(0, KEYS_MAX - this.#queriedCount).flatMap((name) => this.#lateKey(name) ?? [])
     if (late.length === 0) return done(false)
@@ -80,7 +84,7 @@ export class ZombieCheck {
     }
   }
 
-  /** Does this node hold an entry under this key? */
+  /** Looks up the key into `#keyState`. Returns true if this node has an entry for it. */
   #look({ database, key }: KeyName): boolean {
     const { space, wallMs } = this.#parts.exchange
     space.nowMs = wallMs()
@@ -111,7 +115,10 @@ export class ZombieCheck {
     for (const [peerId, keys] of pulls) pullKeys(exchange, peerId, keys, () => {})
   }
 
-  /** Deletes the entry here, under its own version: the value cannot come back, and the removal is no news for other owners. */
+  /**
+   * Deletes the entry locally using its own version, so the value cannot return and the tombstone supersedes nothing on
+   * other owners.
+   */
   #remove({ database, key, term, version }: PossibleZombie): void {
     const { space } = this.#parts.exchange
     this.counters.removed++

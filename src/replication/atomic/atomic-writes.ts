@@ -1,6 +1,7 @@
 /**
- * Atomic writes [Machine]: keeps the keys of a transaction or script together. It creates the parts of this folder, and it is
- * what batches, the replica and transfers of entries call (docs/inside/atomic-writes.md).
+ * Keeps the writes of a transaction or script atomic across replicas and failovers. This facade creates the components
+ * in this directory and implements the hooks called by batches, the replica and entry transfers
+ * (docs/inside/atomic-writes.md).
  */
 import type { ByteWriter } from '../../store/byte-writer.ts'
 import { pullKeys } from '../owner-queries/key-pull.ts'
@@ -23,11 +24,11 @@ import { Tails } from './tails.ts'
 export interface AtomicWritesParts extends Omit<TailParts, 'tails'> {
   readonly unconfirmed: UnconfirmedWrites
   readonly migrating: MigratingSlots
-  /** This node has forgotten keys of the scope. */
+  /** Called after this node has rolled back keys in the scope. */
   onRolledBack(scope: number): void
 }
 
-/** Tails keep the bytes of a batch for at most twice so many ticks. */
+/** Tails retain a batch's bytes for at most twice this many ticks. */
 const COMPACT_TICKS = 2
 
 export class AtomicWrites implements TailHooks, BatchHooks {
@@ -38,9 +39,9 @@ export class AtomicWrites implements TailHooks, BatchHooks {
   readonly copies: ConsistentCopies
   readonly #parts: AtomicWritesParts
   readonly #snapshots: TailSnapshots
-  /** Primaries that are being asked whether tails are committed. */
+  /** Primaries with an in-flight query about whether tails are committed. */
   readonly #pending = new Set<string>()
-  /** Keys that were rolled back. Beyond the limit of keys in tails, anti-entropy finds them. */
+  /** Rolled-back keys that still have to be refetched. Any beyond the tail key limit are left to anti-entropy. */
   #unfetched: KeyName[] = []
   #ticks = 0
 
@@ -67,7 +68,7 @@ export class AtomicWrites implements TailHooks, BatchHooks {
 
   onBatch(batch: ArrivedBatch, marksEnd: number): void {
     const marks = readMarks(batch.bytes, this.tails, batch.end, marksEnd)
-    // A malformed batch is left out: the next one reveals it as lost.
+    // A malformed batch is dropped. The next batch then reveals the gap.
     if (marks !== undefined) this.incoming.onBatch(batch, marks)
   }
 
@@ -113,7 +114,10 @@ export class AtomicWrites implements TailHooks, BatchHooks {
     return this.tails.late.byScope.has(this.tails.scopeOf(slot))
   }
 
-  /** The placement has switched under this term (placement-switch.ts). Returns the highest term that is known to have served. */
+  /**
+   * Called when the placement mode has switched in this term (placement-switch.ts). Returns the highest term in which a
+   * primary is known to have served.
+   */
   switchScopes(isTogether: boolean, term: number): number {
     this.marker.update()
     this.incoming.loseAll()
@@ -130,7 +134,10 @@ export class AtomicWrites implements TailHooks, BatchHooks {
     this.#queryIdleTails()
   }
 
-  /** No batch follows the last write of a slot to tell that it is committed. */
+  /**
+   * Asks the primaries about idle tails, because no later batch arrives to report that a slot's last write was
+   * committed.
+   */
   #queryIdleTails(): void {
     const { roles } = this.#parts
     const { late, servedTerms } = this.tails
@@ -165,7 +172,10 @@ export class AtomicWrites implements TailHooks, BatchHooks {
     this.#parts.clock.after(0, () => this.#fetchRolledBack())
   }
 
-  /** Asks the primary of each key until it has replied. A primary finds its own keys by slot recovery. */
+  /**
+   * Refetches rolled-back keys from their primaries, retrying until that succeeds. A primary restores its own keys
+   * through slot recovery.
+   */
   #fetchRolledBack(): void {
     if (this.#unfetched.length === 0) return
     const { exchange, roles, space } = this.#parts

@@ -1,12 +1,12 @@
 /**
- * Consistent copies [Machine]: the slots of which this replica has a state that the primary once had. Only there may a READONLY
- * client read several keys at once: a copy that is being repaired key by key may hold half of a transaction. And only there may the
- * holder of a lease read at all. It compares slot by slot, because the sum of all digests differs while any key is expiring.
+ * Tracks the slots in which this replica matches a state that the primary once had. READONLY clients may run multi-key
+ * reads only in those slots, because a copy being repaired key by key may hold half a transaction. Lease reads are also
+ * restricted to them. Digests are compared per slot, because the sum of all digests differs while any key is expiring.
  *
- *   unknown -> a client wants to read -> the primary has the same digest -> consistent
- *      ^---- a batch is lost or not applied in full, a whole entry arrives, the primary or the owners change
+ *   unknown -> a client tries to read -> the primary has the same digest -> consistent
+ *      ^---- a batch is lost or partly applied, a full entry arrives, the primary or the owners change
  *
- * The primary's digest arrives behind its effects on the same link, so the two can be equal while clients write.
+ * The primary's digest follows its effects on the same link, so the digests can match even while clients are writing.
  */
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -15,7 +15,7 @@ import { verbs } from '../../transport/verbs.ts'
 import { ELSEWHERE, SERVING } from '../ownership/slot-roles.ts'
 import { DEADLINE_MS, type TailParts } from './tail-parts.ts'
 
-/** Comparisons that clients may cause between two ticks. */
+/** Maximum number of comparisons that clients can trigger per tick. */
 const PENDING_MAX = 64
 const EXPIRE_US = 2000
 
@@ -30,7 +30,7 @@ export class ConsistentCopies {
     parts.handlers.bind('slot-digests', (from, arrival) => this.#onRequest(from, arrival))
   }
 
-  /** The whole scope of the slot. */
+  /** Whether every slot in this slot's tail scope is consistent. */
   has(slot: number): boolean {
     return this.#parts.tails.isTogether ? this.#count === SLOT_COUNT : this.hasSlot(slot)
   }
@@ -39,7 +39,7 @@ export class ConsistentCopies {
     return this.#isConsistent[slot] === 1
   }
 
-  /** The same, for a client that wants to read: if not, the copy is compared for the next one. */
+  /** Like `has`, but on a miss starts a digest comparison so that later reads can succeed. */
   admitRead(slot: number): boolean {
     if (this.has(slot)) return true
     const { roles, tails } = this.#parts
@@ -52,7 +52,7 @@ export class ConsistentCopies {
     return false
   }
 
-  /** Without a slot: all of them. */
+  /** Marks the slot as unknown, or all slots if none is given. */
   forget(slot?: number): void {
     if (this.#count === 0) return
     if (slot !== undefined) return this.#set(slot, false)
@@ -109,7 +109,7 @@ export class ConsistentCopies {
     out.clear()
   }
 
-  /** Each owner removes expired keys at its own pace. Without this a slot with short lives would hardly ever be equal. */
+  /** Each owner removes expired keys at its own pace. Without this, slots with short TTLs would rarely match. */
   #expire(nowMs: number): void {
     const { node } = this.#parts
     if (node.isActiveExpireOn) node.expiry.run(nowMs, EXPIRE_US)

@@ -1,8 +1,10 @@
 /**
- * Late tails [Machine]: tails (tails.ts) that an importing owner receives after it has granted a later claim. It cannot refuse
- * them: they may hold confirmed writes, and the next claimant may need its copy. Nor may it apply them: a claimant that does
- * not know the tail may count on the values that it would replace, and a rollback would lose these. So they are kept aside.
- * The next claimant collects them like any tail, and they end when a later primary has served.
+ * Buffers tails (tails.ts) that an importing owner receives after granting a later claim.
+ *
+ * The owner cannot refuse such a tail: it may hold acknowledged writes, and the next claimant may need this copy. It
+ * cannot apply the tail either: a claimant unaware of it may rely on the values it would overwrite, which a rollback
+ * would then lose. Late tails are therefore kept outside the store. The next claimant collects them like any other
+ * tail, and they are dropped once a later primary has served.
  */
 import type { Keyspace } from '../../store/keyspace.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
@@ -14,7 +16,7 @@ interface LateEntry {
 }
 
 export class LateTails {
-  /** By scope and name of the key. All are of the served term of their scope. */
+  /** Entries by scope and key name. All belong to the served term of their scope. */
   readonly byScope = new Map<number, Map<string, LateEntry>>()
   readonly #space: Keyspace
 
@@ -22,7 +24,7 @@ export class LateTails {
     this.#space = space
   }
 
-  /** A later snapshot lacks the keys that were committed meanwhile, so snapshots add up. */
+  /** Merges the snapshot with earlier ones, because it omits keys that were committed in between. */
   add(scope: number, snapshot: Buffer): void {
     const { groups, tombstones } = this.#space
     const byName = this.byScope.get(scope) ?? new Map<string, LateEntry>()
@@ -32,13 +34,13 @@ export class LateTails {
       if (version < (byName.get(name)?.version ?? 0)) continue
       const slot = groups.slotOf(snapshot, keyStart, keyEnd)
       byName.set(name, { slot, version, bytes: Buffer.from(snapshot.subarray(start, end)) })
-      // The store may lack the key, though it was not removed.
+      // The key may be missing from the store even though it was never deleted.
       tombstones?.purgeMarks.suspend(slot, Number.POSITIVE_INFINITY)
     }
     if (byName.size > 0) this.byScope.set(scope, byName)
   }
 
-  /** As whole entries (entry-transfer.ts). */
+  /** Returns the late tail of the scope, encoded as full entries (entry-transfer.ts). */
   entriesOf(scope: number): Buffer {
     return Buffer.concat([...(this.byScope.get(scope)?.values() ?? [])].map(({ bytes }) => bytes))
   }

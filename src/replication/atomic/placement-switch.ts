@@ -1,28 +1,34 @@
 /**
- * Placement switch [Machine]: takes a running mesh from `together` to `spread`, and back.
+ * Switches a running mesh between single-primary mode (`together`) and sharded mode (`spread`).
  *
- * WHY. A change of owners alone is an ordinary event. But the two placements keep writes of several keys whole in different ways
- * (atomic/tails.ts): together, all slots share one tail, and one primary recovers them all at once; spread, each slot has its own
- * tail and its own recovery. If a tail over all slots met primaries that recover slot by slot, half a transaction could last.
- * So the mesh switches only at a moment at which no tail is open anywhere that matters, and every node can tell whether a tail
- * that it still holds is from before that moment.
+ * Problem: ownership changes are routine, but the two modes keep multi-key writes atomic in different ways
+ * (atomic/tails.ts). In single-primary mode, all slots share one tail and are recovered together. In sharded mode, each
+ * slot has its own tail and its own recovery. If a tail spanning all slots were recovered slot by slot, half a
+ * transaction could survive. The mesh therefore switches only when no adoptable tail is open, and every node can
+ * determine whether a tail it still holds predates the switch.
  *
- * THE RULE. The state is the epoch (placement/epoch.ts). A link tells its peer of a new epoch before any further frame, and a node
- * takes every higher epoch at once. The epoch is part of the fingerprint, so only owners of the same epoch grant a claim.
- *   1. Seal. The primary of all slots raises the epoch. While it is sealed, no node runs a request: the slots stay `recovering`.
- *   2. Claim. The primary recovers all slots under one new term T. So a quorum is sealed, and each later primary learns of that
- *      before it could serve. Nothing undoes a seal: if this primary dies, the next one goes on from here.
- *   3. Drain. It waits until the tails that it has adopted are committed.
- *   4. Vote. A quorum notes that T has served. So no later primary adopts a tail from before T.
- *   5. Switch. It raises the epoch again, with T. Each node that learns of it rolls back a tail from before T, which is void, and
- *      forgets any later one, which holds only committed values. From here on it is an ordinary change of owners.
- * The way back begins earlier: all slots move to the same owners while the mesh serves (mesh/placement.ts), and then it seals.
+ * Protocol: the state is the epoch (placement/epoch.ts). A link announces a new epoch before any further frame, and a
+ * node adopts any higher epoch immediately. The epoch is part of the fingerprint, so only owners in the same epoch
+ * grant a claim.
+ * 1. Seal. The primary of all slots increments the epoch. While sealed, no node runs requests: the slots stay
+ *    `recovering`.
+ * 2. Claim. The primary recovers all slots under one new term T. A quorum is now sealed, so any later primary learns of
+ *    the seal before it can serve. A seal is irreversible: if this primary dies, its successor continues from here.
+ * 3. Drain. The primary waits until the tails it adopted are committed.
+ * 4. Vote. A quorum records T as a served term, so no later primary adopts a tail older than T.
+ * 5. Switch. The primary increments the epoch again and attaches T. On receiving it, each node rolls back tails older
+ *    than T, which are invalid, and closes all others, which hold only committed values. The rest is an ordinary
+ *    ownership change.
  *
- * EXAMPLE. A, B and C are together. A is cut off with a transaction that no other owner has, under term 7.
- *   B         becomes the primary, gets the order to spread, and seals: epoch 1. It claims all slots under term 9, and C grants that.
- *   B -> C    seal(9). C notes that term 9 has served. B and C are a quorum.
- *   B         epoch 2 with term 9. B computes the ring, and C does so before it reads the next frame of B.
- *   A         is back, and gets epoch 2 before anything else. Its tail is from term 7: it forgets both keys, and fetches them again.
+ * Switching back has an extra first step: all slots move to the same owners while the mesh keeps serving
+ * (mesh/placement.ts).
+ *
+ * Example: A, B and C are in single-primary mode. A is partitioned away with a term 7 transaction that no other owner
+ * has.
+ *   B         becomes primary, is instructed to shard, and seals: epoch 1. C grants its claim under term 9.
+ *   B -> C    seal(9). C records term 9 as served. B and C form a quorum.
+ *   B         enters epoch 2 with term 9 and computes the ring. C does the same before reading B's next frame.
+ *   A         reconnects and receives epoch 2 first. Its tail is from term 7, so it drops and refetches the keys.
  */
 import { assertionFailed } from '../../assertion.ts'
 import {
@@ -49,15 +55,15 @@ export interface SwitchParts extends OwnerParts {
   readonly atomic: AtomicWrites
   readonly batches: Batches
   readonly recovery: SlotRecovery
-  /** The owners must be computed again, within the call. */
+  /** Must recompute the owners synchronously. */
   onEpoch(): void
 }
 
-/** Steps 3 and 4 under one term. */
+/** State of the drain and vote steps under one term. */
 interface Attempt {
   readonly term: number
   readonly untilMs: number
-  /** Undefined: the tails are not committed yet. */
+  /** Undefined until the tails are committed. */
   votes: number | undefined
 }
 
@@ -73,7 +79,8 @@ export class PlacementSwitch {
     parts.handlers.bind('seal', (from, arrival) => this.#onSeal(from, arrival))
     parts.handlers.bind('epoch', (from, { fields }) => {
       const [number, term] = fields as [number, number]
-      // An edge node follows the member list instead, also into a mesh that was founded anew.
+      // An edge node takes its epoch from the member list instead, which also works after the mesh is bootstrapped
+      // again.
       if (!from.peer.isEdge && !parts.isEdge && term <= PEER_TERM_MAX) this.learn({ number, term })
     })
   }
@@ -82,7 +89,7 @@ export class PlacementSwitch {
     return isSealed(this.epoch)
   }
 
-  /** Step 1. */
+  /** Starts a switch (step 1 in the file header). */
   seal(): void {
     if (this.isSealed || this.#parts.roles.roles.some((role) => role !== SERVING))
       assertionFailed('Only a primary that serves all slots seals the mesh.')
@@ -92,7 +99,7 @@ export class PlacementSwitch {
   learn(epoch: Epoch): void {
     if (epoch.number <= this.epoch.number) return
     const { atomic, batches, claims, pool } = this.#parts
-    // Their marks are those of the former epoch.
+    // Open batches must be sent with the tail marks of the old epoch.
     batches.flush()
     const hasSwitched = switchCountOf(epoch) !== switchCountOf(this.epoch)
     pool.announceEpoch(epoch)
@@ -104,7 +111,7 @@ export class PlacementSwitch {
     this.#parts.onEpoch()
   }
 
-  /** Takes any epoch, on a node without tails. */
+  /** Sets the epoch unconditionally. Does not update tails. */
   follow(epoch: Epoch): void {
     this.epoch = epoch
     this.#attempt = undefined
@@ -117,19 +124,19 @@ export class PlacementSwitch {
     this.#parts.atomic.switchScopes(true, 0)
   }
 
-  /** Step 2 is done. */
+  /** Called when the claim (step 2) has completed. */
   onRecovered(): void {
     const { clock, space, wake } = this.#parts
     this.#attempt = { term: space.terms[0]!, untilMs: clock.monotonicMs() + ATTEMPT_MS, votes: undefined }
     wake()
   }
 
-  /** Called at the end of each round of the event loop. */
+  /** Called at the end of each event loop iteration. */
   flush(): void {
     const attempt = this.#attempt
     if (attempt === undefined) return
     const { atomic, clock, recovery, roles, selfId } = this.#parts
-    // Another claim has begun, here or at another node.
+    // Another claim has started, on this node or another.
     if (roles.roles[0] !== RECOVERING || recovery.pendingCount > 0) return void (this.#attempt = undefined)
     if (clock.monotonicMs() > attempt.untilMs || !this.#isPromised(selfId, attempt.term)) {
       this.#attempt = undefined

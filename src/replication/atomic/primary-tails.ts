@@ -1,9 +1,10 @@
 /**
- * Primary tails [Machine]: the primary's side of uncommitted tails (tails.ts). It finds the commands that wrote several keys of
- * one scope, marks their batches, and commits a tail when a quorum has confirmed a marked batch.
+ * The primary's side of uncommitted tails (tails.ts). Detects commands that wrote multiple keys in one scope, marks
+ * their batches, and commits a tail once a quorum has acknowledged a marked batch.
  *
- * A replica confirms a marked batch only if it has the whole tail before it. So one confirmed batch commits all earlier ones.
- * Batches are read only while a tail is open, or after a command with several effects: other writes pay nothing.
+ * A replica acknowledges a marked batch only if it has the entire preceding tail, so committing one batch commits all
+ * earlier ones. Batches are scanned only while a tail is open or after a command with multiple effects, so other writes
+ * incur no overhead.
  */
 
 import { assertionFailed } from '../../assertion.ts'
@@ -18,18 +19,18 @@ import { keepable, type Tail } from './tail.ts'
 import { writeMark } from './tail-codec.ts'
 import type { TailParts } from './tail-parts.ts'
 
-/** A tail that stays uncommitted for so many ticks without a write is sent again. */
+/** An uncommitted tail is resent after this many ticks without a write. */
 const RETRY_TICKS = 10
 
 export class PrimaryTails implements BatchMarker {
   readonly #parts: TailParts
   readonly #keyState: KeyState
-  /** Two versions for each command with several effects that has not been read yet: the one before it, and its last one. */
+  /** One pair per multi-effect command not yet scanned: the version before the command, and its last version. */
   readonly #commands: number[] = []
   readonly #own = new Set<Tail>()
-  /** The tails that each open batch continues. */
+  /** The tails that each open batch extends. */
   readonly #continued = new Map<Batch, Set<Tail>>()
-  /** By scope: the last command that has written there, as the version before it. */
+  /** The last command that wrote to each scope, identified by the version preceding it. */
   readonly #writers = new Map<number, number>()
 
   constructor(parts: TailParts) {
@@ -37,7 +38,7 @@ export class PrimaryTails implements BatchMarker {
     this.#keyState = new KeyState(parts.space)
   }
 
-  /** One command has made all versions after `before`. */
+  /** Records that a single command produced all versions after `before`. */
   onCommand(before: number): void {
     const commands = this.#commands
     // A transaction or script includes its inner commands.
@@ -48,12 +49,12 @@ export class PrimaryTails implements BatchMarker {
     commands.push(before, this.#parts.space.hlc.last)
   }
 
-  /** May `update` open or lengthen a tail? */
+  /** Whether `update` might open or extend a tail. */
   get hasUnread(): boolean {
     return this.#commands.length > 0 || (this.#own.size > 0 && this.#parts.batches.open.some(isUnread))
   }
 
-  /** Adds the latest effects to the tails. Call it before any look at a tail. */
+  /** Adds the latest effects to the tails. Must be called before inspecting any tail. */
   update(): void {
     if (this.#commands.length === 0 && this.#own.size === 0) return
     for (const batch of this.#parts.batches.open) {
@@ -84,7 +85,7 @@ export class PrimaryTails implements BatchMarker {
     }
   }
 
-  /** Writes the keys again under the term of this new primary, as one write. */
+  /** Atomically rewrites the keys under this new primary's term. */
   rewrite(scope: number, names: Iterable<string>): void {
     const { space, tails } = this.#parts
     const tail = tails.open(scope, space.terms[scope]!, space.hlc.last)
@@ -108,13 +109,13 @@ export class PrimaryTails implements BatchMarker {
     }
   }
 
-  /** One more write is enough: replicas that lack the tail before it fetch it. */
+  /** Rewriting one key is enough: replicas that lack the preceding tail will fetch it. */
   #retry(tail: Tail): void {
     for (const name of tail.keys.keys()) if (this.#renew(name)) return
     this.#commit(tail, tail.last)
   }
 
-  /** False: nothing is known of the key, because it was flushed. */
+  /** Rewrites the key with a new version. Returns false if the key was flushed and has no state left. */
   #renew(name: string): boolean {
     const { batches, clock, effects, space } = this.#parts
     const { database, key } = keyNameOf(name)
@@ -130,7 +131,7 @@ export class PrimaryTails implements BatchMarker {
 
   #commit(tail: Tail, upTo: number): void {
     if (upTo > tail.last) assertionFailed('A primary commits only writes that it has made.', { upTo })
-    // The writes after the last one of several keys need no tail.
+    // Writes after the last multi-key write need no tail.
     const isOver = upTo >= tail.lastAtomic
     this.#parts.tails.commit(tail, isOver ? tail.last : upTo)
     if (isOver) this.#own.delete(tail)
@@ -144,7 +145,7 @@ export class PrimaryTails implements BatchMarker {
     let at = 0
     let isFirst = true
     let hasSeveralKeys = false
-    /** While all slots are together: the one tail, once it is open. */
+    /** In single-primary mode, the shared tail once it is open. */
     let joint: Tail | undefined
     while (effects.next()) {
       for (; at < commands.length && effects.version > commands[at + 1]!; at += 2) isFirst = true
@@ -168,7 +169,7 @@ export class PrimaryTails implements BatchMarker {
     }
   }
 
-  /** Opens a tail at the second write of a command in one scope. `before`: the last version before the command. */
+  /** Opens a tail on a command's second write to the same scope. `before` is the last version preceding the command. */
   #tailOf(scope: number, term: number, before: number): Tail | undefined {
     const { tails } = this.#parts
     if (!tails.isTogether && this.#writers.get(scope) !== before) return void this.#writers.set(scope, before)

@@ -1,12 +1,12 @@
 /**
- * Replica tails [Machine]: the replica's side of uncommitted tails (tails.ts). Marked batches, and the batches behind a
- * waiting one, come here from writes/effect-frames.ts. The writes of a marked batch are applied all at once, and only on top
- * of the whole tail before them:
+ * The replica's side of uncommitted tails (tails.ts). writes/effect-frames.ts passes marked batches here, along with
+ * any batch that arrives behind a queued one. A marked batch is applied atomically, and only on top of the entire
+ * preceding tail:
  *
- *   the tail is here, and all effects fit   -> applied
- *   a later term is promised                -> all refused
- *   else the batch waits, and all behind it -> the primary is asked -> committed meanwhile, or its snapshot is here: applied
- *                                                                   -> no reply: the batches count as lost
+ * - If the tail is present and all effects are applicable, the batch is applied.
+ * - If a later term has been promised, all its writes are refused.
+ * - Otherwise this batch and later ones are queued, and the primary is queried. They are applied if the tail has since
+ *   been committed or its snapshot arrives. Without a reply, they are treated as lost.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { decide } from '../../store/conflict-rule.ts'
@@ -22,7 +22,7 @@ import type { Mark } from './tail-codec.ts'
 import type { TailParts } from './tail-parts.ts'
 import type { TailSnapshots } from './tail-snapshots.ts'
 
-/** By then other replicas have mostly committed the tail, and the primary need not send its values. */
+/** After this delay the tail has usually been committed through other replicas, so the primary need not send its values. */
 const QUERY_AFTER_MS = 10
 
 interface MarkedBatch {
@@ -43,7 +43,7 @@ interface Addition {
 }
 
 export class ReplicaTails {
-  /** Bytes of waiting batches of one primary; a single batch may be longer. */
+  /** Limit on queued bytes per primary. A single batch may exceed it. */
   readonly limits = { waitingBytesMax: 64 * 2 ** 20 }
   readonly counters = { waited: 0, lost: 0 }
   readonly #parts: TailParts
@@ -57,7 +57,7 @@ export class ReplicaTails {
     this.#keyState = new KeyState(parts.space)
   }
 
-  /** Of the primary with the most. */
+  /** Size of the largest per-primary queue. */
   get waitingBytes(): number {
     return Math.max(0, ...[...this.#queues.values()].map(({ bytes }) => bytes))
   }
@@ -66,7 +66,7 @@ export class ReplicaTails {
     return this.#queues.has(sender)
   }
 
-  /** Uses the bytes during the call only. */
+  /** Does not retain the batch's buffer after returning. */
   onBatch(batch: ArrivedBatch, marks: readonly Mark[]): void {
     const { end, sender, start } = batch
     let queue = this.#queues.get(sender)
@@ -87,7 +87,7 @@ export class ReplicaTails {
     queue.bytes += bytes.length
   }
 
-  /** The link has ended: the primary keeps hints for the batches that wait. */
+  /** Drops the queue when the link closes. The primary keeps hints for the queued batches. */
   onPeerGone(sender: string): void {
     this.#queues.delete(sender)
   }
@@ -100,7 +100,7 @@ export class ReplicaTails {
     this.counters.waited++
     this.#parts.clock.after(QUERY_AFTER_MS, () => {
       if (this.#queues.get(sender) !== queue) return
-      // Under load the latest batch is never committed yet, so ask about the first batch of each tail.
+      // Under load the latest batch is always still uncommitted, so query the first batch of each tail.
       const marks = queue.batches.flatMap((batch) => batch.marks).reverse()
       this.#snapshots.request(sender, bySlot(marks).values(), true, (taken) => {
         if (this.#queues.get(sender) === queue) this.#goOn(sender, queue, bySlot(taken))
@@ -129,7 +129,7 @@ export class ReplicaTails {
     for (const { batch } of batches) this.#parts.writes.lose(batch)
   }
 
-  /** False: the batch has to wait, and nothing has changed. */
+  /** Returns false, without changing anything, if the batch has to wait. */
   #apply({ batch, marks }: MarkedBatch): boolean {
     const { tails, writes } = this.#parts
     if (marks.length === 0) {
@@ -151,7 +151,7 @@ export class ReplicaTails {
     return true
   }
 
-  /** Adds the outranked scopes to `refused`, and leaves them out. Undefined: the batch is malformed. */
+  /** Skips scopes with a superseded term and appends them to `refused`. Returns undefined if the batch is malformed. */
   #additionsOf(batch: ArrivedBatch, marks: readonly Mark[], refused: number[]): Addition[] | undefined {
     const { space, tails, writes } = this.#parts
     const { bytes, end, sender, start } = batch
@@ -204,18 +204,18 @@ function bySlot(marks: readonly Mark[]): Map<number, Mark> {
 }
 
 /**
- * Tells beforehand whether replay.ts will find the versions that the effects of one batch on one scope build on. A replica
- * applies a write of several keys only if all of its effects fit.
+ * Checks in advance whether replay.ts will find the base versions for one batch's effects on one scope. A replica
+ * applies a multi-key write only if all of its effects are applicable.
  */
 class EffectFit {
-  /** Where each effect so far begins, counted from the start of the batch. */
+  /** Offset of each added effect from the start of the batch. */
   readonly starts: number[] = []
   isFitting = true
   readonly #space: Keyspace
   readonly #keyState: KeyState
   readonly #batchStart: number
   #firstVersion = Number.POSITIVE_INFINITY
-  /** The keys of the first `#namedCount` effects; made on demand. */
+  /** Key names of the first `#namedCount` effects, built lazily. */
   #names: Set<string> | null = null
   #namedCount = 0
 
@@ -225,7 +225,7 @@ class EffectFit {
     this.#keyState = keyState
   }
 
-  /** Set `space.ignoresExpiry` meanwhile, as replay does. */
+  /** The caller must set `space.ignoresExpiry` during this call, as replay does. */
   add(effect: EffectReader): void {
     this.isFitting &&= this.#fits(effect)
     this.starts.push(effect.start - this.#batchStart)
@@ -236,7 +236,7 @@ class EffectFit {
     const { base, baseTerm, database, term, verb, version } = effect.head
     if (verb === EFFECT_PUT || verb === EFFECT_REMOVE) return true
     if (verb === EFFECT_TAKE) return this.#hasOrigin(effect)
-    // An earlier effect of this batch makes the base.
+    // An earlier effect in this batch produces the base version.
     if (baseTerm === term && base >= this.#firstVersion) return true
     const keyState = this.#keyState
     keyState.look(database, effect.bytes, effect.keyStart, effect.keyEnd)
@@ -253,7 +253,8 @@ class EffectFit {
     )
     if (decision !== 'gap' || version <= keyState.flushed) return true
     if (base !== 0 || keyState.ref === 0) return false
-    // The effect creates a key that is still here: it has expired, or an earlier effect ends it.
+    // The effect creates a key that still exists here. That is valid if the key expired or an earlier effect deletes
+    // it.
     return this.#space.entries.expiryOf(keyState.ref) !== 0 || this.#isWritten(effect)
   }
 

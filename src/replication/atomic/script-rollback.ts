@@ -1,26 +1,33 @@
 /**
- * Script rollback [Machine]: takes back the writes of a script that does not end, in the running process.
+ * Rolls back the writes of a runaway script without restarting the process.
  *
- * The effects of a request leave only when it has ended, so no other node has seen those of the script. The primary cuts them from
- * its open batches, and forgets the keys that they name: it has no copy of what they held before. Then it counts its copies of
- * their slots as incomplete, and recovers these slots from the other owners.
+ * A request's effects are sent only after it finishes, so no other node has seen the script's writes. The primary
+ * truncates them from its open batches and drops the affected keys, because it has no copy of their previous values. It
+ * then marks its copies of their slots as incomplete and recovers those slots from the other owners.
  *
- * WHY NO CONFIRMED WRITE IS LOST. The forgotten copy may be one of only two, because a replica lags or an owner is down.
- *   1. The slots are as after a restart of this node. An incomplete copy is no proof that a key is missing, and the recovery serves
- *      a slot only when it has heard another owner out of every quorum that this node was part of (slot-recovery.ts). So a replica
- *      that lags cannot make it serve an old value. While an owner that may know more is down, these slots wait for it.
- *   2. That finds a confirmed value only if another owner still has it. So the primary first asks the other owners whether they
- *      hold each key in the version that it last sent, and goes on when as many say yes as it takes to confirm a write. The script
- *      is held meanwhile, so that it writes no further key. An owner that runs a long script itself replies too.
- *   3. It cannot ask if its links have ended, if the keys are too many, or if the script blocks the main thread. Then it goes on only
- *      if the other owners are alive, have caught up and have missed no write, and are enough for the recovery: the case in which
- *      this node may also fail without harm. A blocked main thread knows only how they were when the script began.
- * If neither holds, nothing is forgotten. The script runs on, and if it ends after all, its keys are replicated as usual.
+ * The dropped copy may be one of only two, if a replica lags or an owner is down. No acknowledged write is lost
+ * because:
+ * 1. The slots are in the same state as after a restart. An incomplete copy does not prove that a key is absent, and
+ *    recovery serves a slot only after a reply from another owner in every quorum that included this node
+ *    (slot-recovery.ts). A lagging replica therefore cannot cause stale reads. While an owner that may have newer data
+ *    is down, the slots wait for it.
+ * 2. Recovery finds a committed value only if another owner still has it. The primary therefore first checks that the
+ *    other owners hold each key at the version it last sent, and proceeds once it has as many confirmations as a write
+ *    needs to commit. The script is suspended meanwhile, so it cannot write more keys. Owners reply even while running
+ *    a long script themselves.
+ * 3. That query is impossible if the links are closed, there are too many keys, or the script blocks the main thread.
+ *    The primary then proceeds only if enough owners for recovery are alive, caught up and have missed no write. This
+ *    is the same condition under which this node could safely crash. A blocked main thread only knows their state as of
+ *    the start of the script.
  *
- * Earlier writes of the same round still leave. If this node has forgotten one of their keys, its copy cannot count for their
- * quorum, so their outcome is reported as unknown. An open tail of these slots is forgotten as a whole, as a restart would do it.
+ * If neither 2 nor 3 holds, nothing is dropped. The script keeps running, and if it does finish, its writes are
+ * replicated as usual.
  *
- *   question: { f64 version | u32 term | u32 length | name of the key }*      version 0: the key had no entry
+ * Earlier writes from the same event loop iteration are still sent. If one of their keys was dropped, the local copy
+ * cannot count toward their quorum, so their outcome is reported as unknown. Open tails of these slots are dropped
+ * entirely, as in a restart.
+ *
+ *   query: { f64 version | u32 term | u32 length | key name }*      version 0: the key had no entry
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { Rollback } from '../../session/scripting.ts'
@@ -46,19 +53,19 @@ export interface ScriptRollbackParts extends MeshContext {
   readonly batches: Batches
   readonly atomic: AtomicWrites
   readonly recovery: SlotRecovery
-  /** Is this owner alive and caught up, and has it missed no write? It must be true to date while this node is paused. */
+  /** Whether the owner is alive, caught up and has missed no write. Must stay accurate while this node is paused. */
   isUpToDate(peerId: string): boolean
 }
 
-/** A script that changes one small key again and again may have more effects than a small node has data. */
+/** A script that repeatedly updates one small key can produce more effect bytes than a small node has data. */
 const EFFECT_BYTES_MIN = 64 * 2 ** 20
 
 export class ScriptRollback implements Rollback {
-  /** Keys in one question. */
+  /** Maximum number of keys per query. */
   readonly limits = { keysMax: 100_000 }
   readonly #parts: ScriptRollbackParts
   readonly #keyState: KeyState
-  /** By number of the question: the owners that were asked, and those that have said yes. */
+  /** By query ID: the owners that were queried, and those that confirmed holding the keys. */
   readonly #questions = new Map<number, { readonly group: Group; readonly holders: Set<string> }>()
   #lastNumber = 0
 
@@ -123,14 +130,14 @@ export class ScriptRollback implements Rollback {
     for (const tail of this.#tailsOf(slots)) {
       atomic.tails.forget(tail)
       for (const { key } of atomic.tails.discardKeys(tail)) slots.add(space.groups.slotOf(key, 0, key.length))
-      // Only the primary of a term tells others what is committed, and this node no longer knows.
+      // Only a term's primary reports what is committed, and this node has lost that information.
       space.terms[tail.scope] = 0
     }
     recovery.forget([...slots])
     for (const { batch } of written) if (!this.#holdsWritesOf(batch)) batch.expire()
   }
 
-  /** The open batches with effects after this version, and where these effects begin. */
+  /** Returns the open batches with effects after this version, and the offset of the first such effect in each. */
   #writtenAfter(after: number): { batch: Batch; start: number }[] {
     return this.#parts.batches.open.flatMap((batch) => {
       if (batch === null) return []
@@ -140,7 +147,7 @@ export class ScriptRollback implements Rollback {
     })
   }
 
-  /** Names every key that `run` may forget. Undefined: they are too many. */
+  /** Encodes a query for every key that `run` may drop. Returns undefined if there are too many. */
   #questionOf({ writer: { bytes, length } }: Batch): Buffer | undefined {
     const out = new ByteWriter()
     const names = new Set<string>()
@@ -167,7 +174,7 @@ export class ScriptRollback implements Rollback {
     return new Set([...slots].flatMap((slot) => tails.byScope.get(tails.scopeOf(slot)) ?? []))
   }
 
-  /** False for a malformed question too. */
+  /** Also returns false if the query is malformed. */
   #holdsAll(question: Buffer): boolean {
     const keyState = this.#keyState
     const input = new ByteReader(question, 0, question.length)
@@ -190,12 +197,12 @@ export class ScriptRollback implements Rollback {
     return true
   }
 
-  /** Removes the key without a trace. Returns its slot. */
+  /** Removes the key without leaving a tombstone. Returns its slot. */
   #forget(database: number, bytes: Buffer, start: number, end: number): number {
     const { space } = this.#parts
     space.forget(database, bytes, start, end)
     const slot = space.groups.slotOf(bytes, start, end)
-    // Under its purge mark a missing key would count as removed (purge-marks.ts).
+    // The slot's purge mark would make the missing key count as deleted (purge-marks.ts).
     space.tombstones?.purgeMarks.suspend(slot, space.hlc.timeMs(space.nowMs))
     return slot
   }

@@ -1,11 +1,12 @@
 /**
- * Tail codec [Rule]: what nodes tell each other about uncommitted tails (tails.ts), as bytes.
+ * Wire format of the marks and snapshots that describe uncommitted tails (tails.ts).
  *
  *   mark       u16 slot | u32 term | f64 committed | f64 previous | f64 last
- *   snapshot   u8 SNAPSHOT | mark | u32 length | whole entries (entry-transfer.ts)
+ *   snapshot   u8 SNAPSHOT | mark | u32 length | full entries (entry-transfer.ts)
  *
- * The top bit of the slot says that all slots share one tail. A mark of the other kind is from before a switch of the placement, and
- * counts as malformed. No effect begins with the byte SNAPSHOT, so snapshots can stand before the other entries of a frame.
+ * The top bit of the slot is set if all slots share one tail. A mark whose bit does not match the local mode predates a
+ * placement switch and is treated as malformed. No effect starts with the SNAPSHOT byte, so snapshots can precede the
+ * other entries in a frame.
  */
 import { ByteReader, type ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -22,7 +23,7 @@ export interface Mark {
   readonly slot: number
   readonly term: number
   committed: number
-  /** The writes that come with the mark are those after the version `previous`, up to `last`. */
+  /** The mark covers the writes with versions in (`previous`, `last`]. */
   readonly previous: number
   readonly last: number
 }
@@ -59,7 +60,7 @@ function readMark(input: ByteReader, scopes: Scopes): Mark {
   return mark
 }
 
-/** Undefined: the bytes are malformed. */
+/** Returns undefined if the input is malformed. */
 export function readMarks(bytes: Buffer, scopes: Scopes, start = 0, end = bytes.length): Mark[] | undefined {
   const input = new ByteReader(bytes, start, end)
   const marks: Mark[] = []
@@ -67,14 +68,14 @@ export function readMarks(bytes: Buffer, scopes: Scopes, start = 0, end = bytes.
   return input.isBroken || marks.length > SLOT_COUNT ? undefined : marks
 }
 
-/** The entries follow; then pass the result to `out.endSized`. */
+/** Writes the snapshot header. The caller appends the entries, then passes the result to `out.endSized`. */
 export function beginSnapshot(mark: Mark, scopes: Scopes, out: ByteWriter): number {
   out.u8(SNAPSHOT)
   writeMark(mark, scopes, out)
   return out.beginSized()
 }
 
-/** The snapshots at the start of a frame, and the bytes after them. Undefined: they are malformed. */
+/** Returns the snapshots at the start of a frame and the remaining bytes, or undefined if a snapshot is malformed. */
 export function readSnapshots(
   bytes: Buffer,
   scopes: Scopes,

@@ -1,5 +1,5 @@
 /**
- * Tail parts [Data]: the parts of a node that the machines of this folder work with.
+ * Dependencies shared by the classes in this directory.
  */
 import type { Eviction } from '../../store/eviction/eviction.ts'
 import type { OwnerParts } from '../owner-queries/key-pull.ts'
@@ -7,7 +7,7 @@ import type { Batches } from '../writes/batches.ts'
 import type { EffectFrames } from '../writes/effect-frames.ts'
 import type { Tails } from './tails.ts'
 
-/** For one request about tails; a long reply is given more. */
+/** Timeout for a tail request. It is extended for large replies. */
 export const DEADLINE_MS = 1500
 
 export interface TailParts extends OwnerParts {
@@ -15,6 +15,9 @@ export interface TailParts extends OwnerParts {
   readonly writes: EffectFrames
   readonly batches: Batches
   readonly tails: Tails
-  /** Is this replica importing the slot, and has no owner reported a later term? Then the tail may hold confirmed writes. */
+  /**
+   * Whether this replica is importing the slot and no owner has reported a later term. If so, the tail may hold
+   * acknowledged writes.
+   */
   isImporting(slot: number, term: number): boolean
 }

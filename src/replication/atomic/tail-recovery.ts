@@ -1,13 +1,13 @@
 /**
- * Tail recovery [Machine]: what a new primary does about the uncommitted tails (tails.ts) of former primaries. These are the two
- * phases of Paxos, with the tail as the value:
+ * Recovers the uncommitted tails (tails.ts) of former primaries on a new primary. The steps are the two phases of
+ * Paxos, with the tail as the value:
  *
- *   collect   an owner's reply to the claim counts only when its tail is here. The tail is kept aside, not applied.
- *   adopt     in the last step of slot recovery the tails of the latest served term are applied. Older ones are void.
- *             The keys of all tails are written again under the new term, so no owner of the quorum has to roll them back.
+ * - Collect: an owner's reply to the claim counts only once its tail has arrived. The tail is buffered, not applied.
+ * - Adopt: the last step of slot recovery applies the tails of the latest served term and discards older ones. The keys
+ *   of all tails are rewritten under the new term, so no owner in the quorum has to roll them back.
  *
- *   request   { u16 scope | u32 served term | u8 1 = the requester's tail is outdated | u32 count | { f64 version | name }* }*
- *   reply     two snapshots for each scope: the tail, and the committed entries for the keys of an outdated tail
+ *   request   { u16 scope | u32 served term | u8 1 = own tail is outdated | u32 count | { f64 version | name }* }*
+ *   reply     two snapshots per scope: the tail, and the committed entries for the keys of an outdated tail
  */
 
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -28,12 +28,12 @@ import { readSnapshots } from './tail-codec.ts'
 import { DEADLINE_MS, type TailParts } from './tail-parts.ts'
 import type { TailSnapshots } from './tail-snapshots.ts'
 
-/** What one owner is asked about one scope. */
+/** A query to one owner about one scope. */
 interface Question {
   readonly scope: number
   /** The served term that the owner has reported. */
   readonly term: number
-  /** Of this node's own tail, at the time of the question. */
+  /** Key names in this node's own tail when the query was sent. */
   readonly names: readonly string[]
   readonly isOutdated: boolean
 }
@@ -120,7 +120,7 @@ export class TailRecovery implements RecoveredTails {
     for (let at = 0; at < answers.length; at++)
       hasTails ||= this.#collected.get(answers[at]!)?.has(scope) === true
     const names = hasTails ? this.#merge(scope, this.#collectedOf(scope, answers)) : undefined
-    // The terms of a node that is alone say nothing about the tails of a mesh that it joins later.
+    // A standalone node's terms must not supersede the tails of a mesh that it joins later.
     if (roles.peersOf(slot).length === 0) return
     tails.noteServed(scope, term)
     if (names === undefined) return
@@ -168,7 +168,7 @@ export class TailRecovery implements RecoveredTails {
     return { scope, term, names: [...own.keys.keys()], isOutdated: own.isOutdated }
   }
 
-  /** An empty tail if there is none. */
+  /** Returns an empty tail if the scope has none. */
   #tailOf(scope: number): Tail {
     const { tails } = this.#parts
     return tails.byScope.get(scope) ?? new Tail(scope, tails.servedTerms[scope]!, 0)
@@ -187,7 +187,7 @@ export class TailRecovery implements RecoveredTails {
     }
     if (input.isBroken || scope >= SLOT_COUNT) return false
     const tail = this.#tailOf(scope)
-    // Mostly both have the same tail: then no value is sent.
+    // Usually both nodes have the same tail, and no values are sent.
     const news = [...tail.keys.keys()].filter(
       (name) => term !== tail.term || this.#versionOf(name) > (theirs.get(name) ?? 0),
     )
@@ -196,14 +196,17 @@ export class TailRecovery implements RecoveredTails {
     return snapshots.write(scope, tail, news, out, 0, late) && snapshots.write(scope, tail, committed, out)
   }
 
-  /** It may be newer than the tail says: a replica hears later than the primary that a tail has ended. */
+  /**
+   * The stored version may be newer than the one in the tail, because a replica learns with a delay that a tail has
+   * closed.
+   */
   #versionOf(name: string): number {
     const { database, key } = keyNameOf(name)
     this.#keyState.look(database, key, 0, key.length)
     return this.#keyState.version
   }
 
-  /** False: the reply is malformed, or the owner has heard of a later primary since it reported its digests. */
+  /** Returns false if the reply is malformed, or the owner has learned of a later primary since reporting its digests. */
   #keep(answer: DigestReply, questions: readonly Question[], bytes: Buffer): boolean {
     const snapshots = readSnapshots(bytes, this.#parts.tails)?.snapshots
     if (snapshots?.length !== 2 * questions.length) return false

@@ -1,9 +1,9 @@
 /**
- * Tail snapshots [Machine]: moves an uncommitted tail (tails.ts) as whole entries, all in one frame.
+ * Transfers an uncommitted tail (tails.ts) as full entries in a single frame.
  *
- * Hints, repair, rebalancing and pulls choose single keys. If one of them is in a tail, the whole tail replaces it in the frame,
- * and the receiver takes all of it or nothing. An owner may also ask the primary about a tail: for its entries after a lost
- * batch, or only whether it is committed, when no further batch has told that.
+ * Hints, repair, rebalancing and pulls select individual keys. If a selected key belongs to a tail, the whole tail
+ * replaces it in the frame, and the receiver applies all of it or none. An owner can also query the primary about a
+ * tail: for its entries after a lost batch, or just for its commit status when no later batch has reported it.
  */
 
 import { ByteWriter } from '../../store/byte-writer.ts'
@@ -39,7 +39,7 @@ export class TailSnapshots {
     parts.handlers.bind('tails', (from, arrival) => this.#onRequest(from, arrival))
   }
 
-  /** Replaces the entries of a frame that are in tails by snapshots of these tails. */
+  /** Replaces the frame's entries that belong to tails with snapshots of those tails. */
   attach(frame: ByteWriter, omitsOutclaimed: boolean): void {
     const { space, tails } = this.#parts
     this.#primary.update()
@@ -72,17 +72,18 @@ export class TailSnapshots {
   }
 
   /**
-   * A later claim has been granted here. The claimant collects the tail once (tail-recovery.ts), and its adoption sends it to all
-   * owners. Who knows of the claim refuses the tail in any other frame, unless it imports (`#mayTake`). A pull or push for each
-   * of its slots would carry all of it in vain, fill the link, and make the recovery fail for ever.
+   * Whether this node has granted a claim later than the uncommitted tail. The claimant collects the tail once
+   * (tail-recovery.ts) and sends it to all owners on adoption. Nodes that know of the claim refuse the tail in any
+   * other frame unless they are importing (`#canAccept`). Attaching it to every per-slot pull or push would saturate
+   * the link and keep recovery from ever succeeding.
    */
   #isOutclaimed({ committed, last, scope, term }: Tail): boolean {
     return last > committed && term < this.#parts.claims.termOf(scope)
   }
 
   /**
-   * False: the frame would be too long, with `otherBytes` more. Nothing is written, and the tail is given up. `late`: entries
-   * of the tail that are not in the store.
+   * Writes a snapshot. If the frame plus `otherBytes` would be too large, writes nothing, abandons the tail and returns
+   * false. `late` holds tail entries that are not in the store.
    */
   write(
     slot: number,
@@ -111,7 +112,10 @@ export class TailSnapshots {
     return true
   }
 
-  /** The entries of a received frame that are to be applied. Malformed bytes stay as they are: the replica refuses them. */
+  /**
+   * Returns the entries to apply from a received frame. Malformed input is returned unchanged, for the replica to
+   * refuse.
+   */
   admit(bytes: Buffer): Buffer {
     const frame = bytes[0] === SNAPSHOT ? readSnapshots(bytes, this.#parts.tails) : undefined
     if (frame === undefined) return bytes
@@ -119,7 +123,7 @@ export class TailSnapshots {
     return Buffer.concat([...taken.map(({ entries }) => entries), frame.rest])
   }
 
-  /** Asks the primary about tails. `done` gets the marks of the snapshots that this node has taken. */
+  /** Queries the primary about tails. `done` receives the marks of the snapshots that this node accepted. */
   request(
     primaryId: string,
     marks: Iterable<Mark>,
@@ -161,13 +165,13 @@ export class TailSnapshots {
     out.endSized(beginSnapshot({ slot, term, committed, previous: 0, last: committed }, tails, out))
   }
 
-  /** Notes the keys of a snapshot; the caller applies its entries. False: it must not. */
+  /** Records the snapshot's keys in the tail. Returns whether the caller should apply its entries. */
   #take(snapshot: Snapshot): boolean {
     const { claims, space, tails } = this.#parts
     const { committed, last, slot, term } = snapshot
     const scope = tails.scopeOf(slot)
     if (term < tails.servedTerms[scope]! || (last > committed && !this.#mayTake(snapshot))) return false
-    // This node has made these writes itself.
+    // These writes originated on this node.
     if (term === space.terms[scope]) return true
     if (!this.#parts.noteTerm(scope, term)) return false
     if (last > committed && term < claims.termOf(scope)) {
@@ -184,7 +188,7 @@ export class TailSnapshots {
     return true
   }
 
-  /** After it has granted a later claim, an owner takes a tail only with an import, and keeps it aside (late-tails.ts). */
+  /** After granting a later claim, an owner accepts a tail only during an import, and only buffers it (late-tails.ts). */
   #mayTake({ last, slot, term }: Mark): boolean {
     const { claims, roles, tails } = this.#parts
     if (!roles.owns(slot) || !isPossibleVersion(last)) return false

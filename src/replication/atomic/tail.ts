@@ -1,18 +1,18 @@
 /**
- * Tail [Machine]: the keys of the uncommitted writes of one scope (tails.ts). Nearly every write is committed before anybody asks
- * for its key. So a tail keeps the bytes of its latest batches, and makes names of their keys only on demand.
+ * The keys of one scope's uncommitted writes (tails.ts). Nearly every write commits before its key is looked up here,
+ * so a tail stores the raw bytes of recent batches and decodes key names lazily.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 
-/** A longer batch is not copied: the names of its keys are made at once. */
+/** Larger batches are not copied. Their key names are decoded immediately instead. */
 const KEPT_BYTES_MAX = 256 * 1024
 
 /** The effects of one batch on one scope. */
 export interface Writes {
-  /** From `keepable`. */
+  /** Must come from `copyIfSmall`. */
   readonly bytes: Buffer
-  /** Where each effect begins. */
+  /** Offset of each effect in `bytes`. */
   readonly starts: readonly number[]
   readonly last: number
 }
@@ -24,23 +24,23 @@ export function keepable(effects: Buffer): Buffer {
 export class Tail {
   readonly scope: number
   readonly term: number
-  /** The writes up to this version have left the tail. */
+  /** Writes up to this version are committed and no longer part of the tail. */
   committed: number
   /** This node has all writes of the tail up to this version. */
   last = 0
-  /** At the primary: the version of the last write of several keys, and the last version that was sent. */
+  /** Primary only: the version of the last multi-key write, and the last version sent. */
   lastAtomic = 0
   lastSent = 0
   /** Ticks since the last write. */
   idleTicks = 0
   /** Another owner has a tail of a later term. */
   isOutdated = false
-  /** Its share of `Tails.keyCount`. */
+  /** This tail's contribution to `Tails.keyCount`. */
   counted = 0
   #keys: Map<string, number> | null = null
   readonly #unread: Writes[] = []
   #unreadCount = 0
-  /** The batches up to this one are old. */
+  /** Batches up to this version were present at the last call to `age`. */
   #oldUpTo = 0
 
   constructor(scope: number, term: number, committed: number) {
@@ -49,12 +49,12 @@ export class Tail {
     this.committed = committed
   }
 
-  /** At most so many keys. */
+  /** Upper bound on the number of keys. */
   get size(): number {
     return (this.#keys?.size ?? 0) + this.#unreadCount
   }
 
-  /** By name of the key (peer-port.ts): the version of its last write. */
+  /** Maps each key name (peer-port.ts) to the version of its last write. */
   get keys(): ReadonlyMap<string, number> {
     this.compact()
     return this.#keys!
@@ -68,17 +68,17 @@ export class Tail {
     if (writes.bytes.length > KEPT_BYTES_MAX) this.compact()
   }
 
-  /** Under load a tail never ends, but its batches are soon committed. */
+  /** Age is tracked per batch: under load a tail never closes, even though its batches commit quickly. */
   get hasOldBatch(): boolean {
     return this.#unread.length > 0 && this.#unread[0]!.last <= this.#oldUpTo
   }
 
-  /** From now on, the batches that it has count as old. */
+  /** Marks all current batches as old. */
   age(): void {
     this.#oldUpTo = this.last
   }
 
-  /** Keeps the names instead of the batches. */
+  /** Decodes the key names and releases the batches. */
   compact(): void {
     const keys = (this.#keys ??= new Map<string, number>())
     this.#unreadCount = 0

@@ -1,16 +1,17 @@
 /**
- * Tails [Machine]: the uncommitted tail of each slot on this node: the keys of writes that must stay together, because a quorum
- * may not hold them yet. docs/inside/atomic-writes.md explains the whole protocol.
+ * Tracks the uncommitted tail of each slot on this node: the keys of writes that a quorum may not hold yet and that
+ * must survive or be lost as a unit. See docs/inside/atomic-writes.md for the full protocol.
  *
- * Owners merge their copies key by key. That is right for committed writes: a new primary finds all of their keys at a quorum.
- * An uncommitted write of several keys could survive in part. So it opens a tail, and all later writes of the slot join the
- * tail until that write is committed. A tail moves between nodes only as a whole, and it ends in one of three ways:
+ * Owners merge their copies key by key. That is correct for committed writes, because a new primary finds all their
+ * keys in any quorum, but an uncommitted multi-key write could survive partially. Such a write therefore opens a tail,
+ * and all later writes to the slot join the tail until it commits. A tail moves between nodes only as a whole, and
+ * closes in one of three ways:
  *
- *   committed     a quorum holds it: its keys are ordinary keys again
- *   adopted       the next primary finds it, and writes it again under its own term (tail-recovery.ts)
- *   rolled back   a later primary has served without it: this node forgets the keys, and fetches them again
+ *   committed     a quorum holds it, and its keys become ordinary keys again
+ *   adopted       the next primary finds it and rewrites it under its own term (tail-recovery.ts)
+ *   rolled back   a later primary has served without it, so this node drops and refetches the keys
  *
- * The scope of a tail is one slot. With `placement together` all slots are one scope, which has the number 0.
+ * The scope of a tail is one slot. With `placement together`, all slots form a single scope, numbered 0.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -23,14 +24,17 @@ import { LateTails } from './late-tails.ts'
 import { Tail, type Writes } from './tail.ts'
 
 export interface TailEvents {
-  /** A later primary has served the scope. Called before the tail of the former one ends. */
+  /** A later primary has served the scope. Called before the former primary's tail is closed. */
   onNewTerm(scope: number): void
-  /** This node has forgotten these keys. */
+  /** Called after a rollback has dropped these keys. */
   onRolledBack(scope: number, keys: readonly KeyName[]): void
 }
 
 export class Tails {
-  /** Keys in all tails, and bytes of tails in one frame. A tail beyond a limit is given up: its keys move one by one. */
+  /**
+   * Limits on total keys across tails and on tail bytes per frame. A tail over a limit is abandoned, and its keys are
+   * transferred individually.
+   */
   readonly limits = { keysMax: 1_000_000, bytesMax: carriedBytesMax }
   readonly counters = { adopted: 0, rolledBack: 0, givenUp: 0 }
   keyCount = 0
@@ -39,7 +43,7 @@ export class Tails {
   /** By scope: the highest term under which a primary is known to have served. A claim alone does not count. */
   readonly servedTerms = new Uint32Array(SLOT_COUNT)
   isTogether: boolean
-  /** With a disk: the scopes whose tail or served term has changed since they were last stored. */
+  /** Scopes whose tail or served term has changed since last persisted. Null without persistence. */
   changedScopes: Set<number> | null = null
   readonly #space: Keyspace
   readonly #events: TailEvents
@@ -62,12 +66,12 @@ export class Tails {
     return this.isTogether ? 0 : this.#space.groups.slotOf(bytes, start, end)
   }
 
-  /** Is there a tail in the store, or a late one? */
+  /** Whether the scope has an open or late tail. */
   has(scope: number): boolean {
     return this.byScope.has(scope) || this.late.byScope.has(scope)
   }
 
-  /** The tail of this term, which is not below the served term. */
+  /** Gets or creates the scope's tail for `term`, which must be at least the served term. */
   open(scope: number, term: number, committed: number): Tail {
     if (scope !== this.scopeOf(scope))
       assertionFailed('In single-primary mode, all slots share one tail.', { scope })
@@ -85,7 +89,7 @@ export class Tails {
     if (this.keyCount > this.limits.keysMax) this.giveUp(tail)
   }
 
-  /** Frees the batches of each tail that still keeps one from the last call. */
+  /** Compacts each tail that still holds a batch it had at the previous call. */
   compactOld(): void {
     for (const tail of this.byScope.values()) {
       if (tail.hasOldBatch) this.#compact(tail)
@@ -116,7 +120,7 @@ export class Tails {
     this.commit(tail, Number.MAX_SAFE_INTEGER)
   }
 
-  /** Ends the tail, and leaves its keys as they are. */
+  /** Closes the tail without modifying its keys. */
   forget(tail: Tail): void {
     if (this.byScope.get(tail.scope) !== tail)
       assertionFailed('A tail must complete only once.', { scope: tail.scope })
@@ -136,7 +140,10 @@ export class Tails {
     this.#setAllServed(0)
   }
 
-  /** Call `rollBack` after the writes that came with this news: they may build on the keys of the former tail. */
+  /**
+   * Raises the served term. Call `rollBack` only after applying the writes that arrived with the new term, since they
+   * may depend on keys in the old tail.
+   */
   noteServed(scope: number, term: number): void {
     if (term <= this.servedTerms[scope]!) return
     if (term > TERM_MAX) assertionFailed('A term must be validated before it is served.', { scope, term })
@@ -154,7 +161,7 @@ export class Tails {
     for (let scope = 0; scope < (this.isTogether ? 1 : SLOT_COUNT); scope++) this.noteServed(scope, term)
   }
 
-  /** Tails from before the term are void, and later ones are committed. Returns the served term of all new scopes. */
+  /** Rolls back tails older than `term` and treats the rest as committed. Returns the served term of all new scopes. */
   switchScopes(isTogether: boolean, term: number): number {
     this.noteAllServed(term)
     this.rollBack()
@@ -171,7 +178,10 @@ export class Tails {
       for (let scope = 0; scope < SLOT_COUNT; scope++) this.changedScopes.add(scope)
   }
 
-  /** Nothing confirmed is lost: before the later primary served, it brought its own state of these keys to a quorum. */
+  /**
+   * Rolls back superseded tails. No committed write is lost: before serving, the later primary replicated its own state
+   * of these keys to a quorum.
+   */
   rollBack(): void {
     while (this.#superseded.length > 0) {
       const tail = this.#superseded.pop()!
@@ -180,7 +190,7 @@ export class Tails {
     }
   }
 
-  /** Removes the keys without a trace, except those that a later primary has written. */
+  /** Removes the tail's keys without leaving tombstones, except those written by a later primary. */
   discardKeys(tail: Tail): KeyName[] {
     if (this.byScope.get(tail.scope) === tail) assertionFailed('Only a tail that has ended is rolled back.')
     const keyState = this.#keyState

@@ -1,30 +1,36 @@
 /**
- * Granted leases [Machine]: the primary's side of reads at replicas: who has a lease, and which replies wait for them.
+ * The primary's side of replica read leases: tracks the lease holders and the replies waiting on their acknowledgments.
  *
- * WHY. A write is confirmed when a quorum has it, so the third copy may lack it. If that replica answered reads, a client could
- * write a value and then read the old one. So a replica answers only while it has a lease, and meanwhile the primary waits for it.
+ * Problem: a write is acknowledged once a quorum has it, so the third copy may lack it. If that replica served reads, a
+ * client could write a value and then read the old one. A replica therefore serves reads only under a lease, during
+ * which the primary waits for it.
  *
- * THE RULE (Paxos Quorum Leases; CRAQ). A batch is "stable" when each holder of a lease has acknowledged it.
- *   1. No reply and no message shows a write before it is stable. That holds for reads too, which would else go back in time.
- *      A coordinator need not acknowledge what its own replies show: they name the last batch, and it checks that it has it.
- *   2. A holder answers for a slot only if the last batch of the slot is stable, and its copy had the digest of the primary and has
- *      missed nothing since (held-leases.ts). So an acknowledgement counts even if it names exceptions: that holder has stopped.
- *   3. The holder counts its time from before its request, the primary from the arrival. A closed link ends no lease.
- *   4. If the primary changes keys without effects, or loses a slot, it revokes all leases. Nothing is stable until each holder
- *      has replied or its time is over. The next grant has a new generation, and its holder compares the digests again.
- *   5. A new primary must not write beside the leases of the old one. A holder stops when it promises the slot to another node, and
- *      an old primary replies to a claim only when its leases are over. That leaves a lease between two nodes that both are silent.
- *      Where there can be two such nodes, the new primary waits until such a lease is over (`onRecovered`).
+ * Rules (Paxos Quorum Leases; CRAQ). A batch is "stable" once every lease holder has acknowledged it.
+ * 1. No reply or message exposes a write before it is stable. This includes reads, which could otherwise go back in
+ *    time. A reply need not wait for its own coordinator's ack: it carries the last batch number, which the coordinator
+ *    checks locally.
+ * 2. A holder serves a slot only if the slot's last batch is stable, and its copy matched the primary's digest and has
+ *    missed nothing since (held-leases.ts). An ack therefore counts even if it lists exceptions, because that holder
+ *    has stopped serving.
+ * 3. The holder measures the lease from before sending its request, the primary from its arrival. Closing a link does
+ *    not end a lease.
+ * 4. If the primary changes keys without effects or loses a slot, it revokes all leases. Nothing is stable until each
+ *    holder has replied or its lease has expired. The next grant has a new generation, which makes the holder compare
+ *    digests again.
+ * 5. A new primary must not write while the old primary's leases are valid. A holder stops serving when it promises the
+ *    slot to another node, and an old primary replies to a claim only after its leases end. That leaves leases between
+ *    two nodes that are both unreachable. Where that is possible, the new primary waits for such a lease to expire
+ *    (`onRecovered`).
  *
- * EXAMPLE. P is the primary. A and C hold leases.
- *   client -> A -> P   SET k new. It is in batch 8.
- *   P -> A, C          batch 8; stable up to 7. A and C now forward reads of the slot of k, and P holds their replies back.
- *   C -> P             acknowledged 8. P replies to A, and names batch 8. A has it, so the client gets OK.
- *   P -> A, C          the next frame says: stable up to 8. Both answer for that slot again.
- * If C freezes, the SET waits until its lease is over. C gets no lease for a second, and for twice as long each further time.
+ * Example: P is the primary. A and C hold leases.
+ *   client -> A -> P   SET k new, in batch 8.
+ *   P -> A, C          batch 8; stable up to 7. A and C now forward reads of k's slot, and P delays the replies.
+ *   C -> P             ack 8. P replies to A, citing batch 8. A has it, so the client gets OK.
+ *   P -> A, C          next frame: stable up to 8. Both serve the slot again.
+ * If C stalls, the SET waits for C's lease to expire. C is then denied leases for one second, doubling on each repeat.
  *
- * A lease makes the writes of other nodes' clients wait for one more node. So it is granted only if it saves several times as many
- * forwarded reads.
+ * A lease makes writes from other nodes' clients wait for one more node, so it is granted only if the forwarded reads
+ * it saves outnumber those writes several times over.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
@@ -40,29 +46,29 @@ import { databaseOrderOf, type LeaseReply, type LeaseRequest, REFUSED, usesLease
 
 export interface GrantedLeasesParts extends MeshContext {
   readonly batches: Batches
-  /** Has this process just stood still, so that it may have been replaced (mesh/read-lease.ts)? */
+  /** Whether this process just stalled long enough that it may have been replaced (mesh/read-lease.ts). */
   mayBeReplaced(): boolean
 }
 
-/** A replica that has requested a lease. */
+/** State of a replica that has requested a lease. */
 class Grant {
   readonly id: string
   untilMs = 0
   isRevoked = false
-  /** It has seen all batches up to this one, and was told to acknowledge at once up to that one. */
+  /** The last batch the replica has acknowledged, and the last one for which an immediate ack was requested. */
   acknowledged = 0
   awaited = 0
-  /** Since when a reply waits for the acknowledgement of this batch; 0: none is timed. */
+  /** The batch whose ack is being timed (0 if none), and when a reply started waiting for it. */
   timedBatch = 0
   timedSinceMs = 0
-  /** Moving average of those waits. */
+  /** Moving average of the ack wait time. */
   lagMs = 0
-  /** It gets no lease until then, and for so long after the next delay. */
+  /** End and duration of the latest penalty, during which leases are refused. */
   refusedUntilMs = Number.NEGATIVE_INFINITY
   penaltyMs = 0
-  /** Writes that it has forwarded. */
+  /** Number of writes forwarded by this replica. */
   writeCount = 0
-  /** As of its last request: the time, the counts of writes, and moving sums of what its lease saves and costs. */
+  /** As of the last lease request: its time, the write counts, and decaying sums of the reads saved and writes delayed. */
   requestedMs = Number.NEGATIVE_INFINITY
   othersSeen = 0
   ownSeen = 0
@@ -76,21 +82,21 @@ class Grant {
 
 const PENALTY_MS_MIN = 1000
 const PENALTY_MS_MAX = 64_000
-/** The wall clock has been set if it moves by so much more, or less, than the monotonic one. */
+/** A larger divergence between the wall clock and the monotonic clock is treated as a clock step. */
 const CLOCK_STEP_MS = 50
 
 export class GrantedLeases implements LeaseHolders, StableWrites {
   readonly limits = { readsPerWriteMin: 6, roundTripMsMax: 5, lagMsMax: 20 }
   readonly counters = { granted: 0, refused: 0, revoked: 0, late: 0 }
-  /** By slot: its last batch. Written only while there are holders: a new holder has all earlier batches. */
+  /** Last batch number per slot. Updated only while there are holders, since a new holder has all earlier batches. */
   readonly batchOf = new Float64Array(SLOT_COUNT)
-  /** Of this node's own clients. */
+  /** Number of writes from this node's own clients. */
   ownWriteCount = 0
   #forwardedWriteCount = 0
   readonly #parts: GrantedLeasesParts
   readonly #grants = new Map<string, Grant>()
   readonly #holders: Grant[] = []
-  /** The waiting replies, each with the batch that it shows and the holder that need not acknowledge. */
+  /** Parallel arrays: each waiting barrier, the batch its replies expose, and the holder whose ack is not required. */
   readonly #barriers: Barrier[] = []
   readonly #numbers: number[] = []
   readonly #exceptIds: string[] = []
@@ -104,17 +110,17 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
 
   constructor(parts: GrantedLeasesParts) {
     this.#parts = parts
-    // The former process of this node may have granted leases.
+    // This node may have granted leases before it restarted.
     this.#linkLostMs = parts.clock.monotonicMs()
     parts.handlers.bind('lease', (from, arrival) => this.#onRequest(from, arrival))
   }
 
-  /** Of the holders. While it is 0, every batch is stable. */
+  /** Number of lease holders. While it is 0, every batch is stable. */
   get count(): number {
     return this.#holders.length
   }
 
-  /** Of the latest batch. */
+  /** Number of the latest batch. */
   get lastNumber(): number {
     return this.#parts.batches.lastNumber
   }
@@ -123,19 +129,22 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     return this.#holders.length + this.#deferred.length + this.#barriers.length > 0
   }
 
-  /** May a reply leave that shows the batches up to this one? `exceptId`: its coordinator, if that checks the batch itself. */
+  /**
+   * Whether a reply exposing batches up to `number` can be sent. `exceptId` is its coordinator, if that node checks the
+   * batch itself.
+   */
   isStable(number: number, exceptId = ''): boolean {
     for (const holder of this.#holders) if (!this.#has(holder, number, exceptId)) return false
     return true
   }
 
-  /** Will a reply to this coordinator have to wait for an acknowledgement? */
+  /** Whether a reply to this coordinator will have to wait for an ack. */
   hasOtherHolders(coordinatorId: string): boolean {
     for (const { id, isRevoked } of this.#holders) if (id !== coordinatorId || isRevoked) return true
     return false
   }
 
-  /** The barrier waits until `isStable`. That never fails. */
+  /** Makes the barrier wait until `isStable` holds. This wait never fails. */
   join(barrier: Barrier, number: number, exceptId = ''): void {
     const last = this.#barriers.length - 1
     if (last >= 0 && this.#barriers[last] === barrier) {
@@ -161,18 +170,21 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     if (grant !== undefined) grant.writeCount += count
   }
 
-  /** Called before a turn while there are holders. A step of the wall clock ends keys here that holders still show. */
+  /**
+   * Called before serving a connection's requests while there are holders. A forward clock step expires keys here that
+   * holders still serve.
+   */
   look(monotonicMs: number, wallMs: number): void {
     if (wallMs - monotonicMs - this.#clockOffsetMs > CLOCK_STEP_MS) this.revokeAll()
   }
 
-  /** Rule 4. */
+  /** See rule 4 in the file header. */
   revokeAll(): void {
     this.#generation++
     for (const holder of this.#holders) this.revoke(holder.id)
   }
 
-  /** The peer may lack a batch without knowing it. */
+  /** Revokes the lease of a peer that may have missed a batch without noticing. */
   revoke(peerId: string): void {
     const holder = this.#holderOf(peerId)
     if (holder === undefined || holder.isRevoked) return
@@ -194,12 +206,15 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     this.revokeAll()
   }
 
-  /** The member was removed for good. */
+  /** Called when the member is permanently removed. */
   forget(peerId: string): void {
     this.#grants.delete(peerId)
   }
 
-  /** Rule 5: this node begins to serve slots. Of three nodes only one can be silent, unless the owners have just changed. */
+  /**
+   * Applies rule 5 when this node starts serving slots. With three nodes, only one can be unreachable unless the owners
+   * just changed.
+   */
   onRecovered(): void {
     const { clock, roles } = this.#parts
     const nowMs = clock.monotonicMs()
@@ -211,7 +226,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     this.#extend(unheard, this.#linkLostMs + LEASE_MS)
   }
 
-  /** Called when the batches of a round have left. */
+  /** Called after this event loop iteration's batches have been sent. */
   flush(): void {
     if (this.#barriers.length === 0) return
     this.#release()
@@ -219,7 +234,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     for (const holder of this.#holders) {
       const number = Math.min(this.#awaitedOf(holder.id), batches.lastTo(holder.id))
       if (number <= holder.acknowledged || holder.isRevoked) continue
-      // The batch has left when no reply waited for this holder, so its acknowledgement would be delayed.
+      // No reply was waiting on this holder when the batch was sent, so the holder would delay its ack.
       if (holder.awaited < number) batches.remindNow(holder.id)
       if (holder.timedBatch !== 0) continue
       holder.timedBatch = number
@@ -227,7 +242,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     }
   }
 
-  /** Called when the messages of a round have been given to `whenStable`. */
+  /** Called after this event loop iteration's messages have been passed to `whenStable`. */
   flushDeferred(): void {
     if (this.#deferred.length === 0) return
     const runs = this.#deferred.splice(0)
@@ -259,7 +274,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     return stable
   }
 
-  /** For a reply to a frame of this peer: the last batch that it must have, or 0 if it is no holder. */
+  /** Returns the batch this peer must have before relaying a forwarded reply, or 0 if it holds no lease. */
   lastBatchFor(peerId: string): number {
     return this.#holderOf(peerId) === undefined ? 0 : this.#parts.batches.lastTo(peerId)
   }
@@ -287,7 +302,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     return id === exceptId || number <= acknowledged || batches.lastTo(id) <= acknowledged
   }
 
-  /** The latest batch of which a reply needs the acknowledgement of this peer; 0: none. */
+  /** Returns the latest batch for which a reply needs this peer's ack, or 0 if none. */
   #awaitedOf(peerId: string): number {
     let number = 0
     for (let at = 0; at < this.#numbers.length; at++)
@@ -295,7 +310,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     return number
   }
 
-  /** A barrier that opens may add others. They wake the node, and the next flush looks at them. */
+  /** Releasing a barrier may add new ones. Those wake the node and are checked by the next flush. */
   #release(): void {
     if (this.#isReleasing) return
     this.#isReleasing = true
@@ -326,7 +341,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     const { batches, clock, space } = this.#parts
     const [reads, roundTripMs, databaseOrder] = fields as LeaseRequest
     const { id } = from.peer
-    // This comes first: it may revoke leases.
+    // Must run first, because it may revoke leases.
     const mayGrant = this.#mayGrant(id) && databaseOrder === databaseOrderOf(space)
     const nowMs = clock.monotonicMs()
     const grant = mayGrant ? this.#grantOf(id) : undefined
@@ -335,7 +350,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
       this.counters.refused++
       return from.answer(correlation, REFUSED)
     }
-    // The grant travels behind all writes that were answered without this holder.
+    // The grant must follow all writes that were acknowledged without waiting for this holder.
     batches.flush()
     if (!this.#holders.includes(grant)) {
       grant.isRevoked = false
@@ -349,7 +364,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     from.answer(correlation, reply)
   }
 
-  /** A lease must be over before this node may have been replaced (failover-timing.ts). */
+  /** A lease must expire before this node can be replaced (failover-timing.ts). */
   #mayGrant(peerId: string): boolean {
     const { clock, mayBeReplaced, node, roles } = this.#parts
     if (!usesLeases(node.config, roles) || node.config.text('write-consistency') === 'one' || mayBeReplaced())
@@ -368,11 +383,11 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     return grant
   }
 
-  /** The writes of this node's own clients wait for one replica anyway, so they count only beside another holder. */
+  /** Writes from local clients wait for one replica anyway, so they count as a cost only if there is another holder. */
   #pays(grant: Grant, reads: number, nowMs: number): boolean {
     const others = this.#forwardedWriteCount - grant.writeCount
     const own = this.hasOtherHolders(grant.id) ? this.ownWriteCount - grant.ownSeen : 0
-    // After a rest, the writes since the last request say nothing about the present load.
+    // After an idle period, the writes since the last request do not reflect the current load.
     const isRecent = nowMs - grant.requestedMs < 4 * LEASE_MS
     grant.reads = isRecent ? grant.reads * 0.75 + reads : 0
     grant.writes = isRecent ? grant.writes * 0.75 + others - grant.othersSeen + own : 0
@@ -389,7 +404,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   }
 
   #penalise(grant: Grant, nowMs: number): void {
-    // One more late acknowledgement after the penalty is enough for the next one.
+    // A single late ack after this penalty triggers the next one.
     grant.lagMs = this.limits.lagMsMax
     grant.timedBatch = 0
     if (nowMs < grant.refusedUntilMs) return

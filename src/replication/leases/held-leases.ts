@@ -1,12 +1,12 @@
 /**
- * Held leases [Machine]: the replica's side of reads at replicas. granted-leases.ts has the rules. A lease is requested while
- * clients read here, and renewed after a third of its time. A slot is read here if
+ * The replica's side of read leases. See granted-leases.ts for the rules. A lease is requested while clients read on
+ * this node, and renewed after a third of its duration. A slot is read locally if:
  *
- *   the lease of its primary is valid, and the slot is promised to that node
- *   its copy is consistent: it had the digest of the primary, and has missed nothing since (consistent-copies.ts)
- *   its last batch is stable
+ * - the lease from its primary is valid, and the slot is promised to that node
+ * - the copy is consistent: it matched the primary's digest and has missed nothing since (consistent-copies.ts)
+ * - its last batch is stable
  *
- * Only the primary evicts, by its own access words. So it is told which keys were read here.
+ * Only the primary evicts, based on its own LRU/LFU metadata, so keys read here are reported to it.
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -31,37 +31,40 @@ export interface HeldLeasesParts extends OwnerContext {
 export const CLOCK_RATE_MIN = 0.96
 const VALID_MS = LEASE_MS * CLOCK_RATE_MIN
 const RENEW_MS = LEASE_MS / 3
-/** So many reads within the time of a lease are worth a request. */
+/** Minimum number of recent reads that justifies requesting a lease. */
 const READS_MIN = 4
-/** A lease that was not renewed is not requested again for so long. */
+/** Backoff after a refused renewal. */
 const REFUSED_MS = 1000
 const COMPARE_MS = 250
 const DEADLINE_MS = 1500
-/** Before the first request. */
+/** Round-trip time assumed before the first request. */
 const UNKNOWN_ROUND_TRIP_MS = 1000
 const TOUCHED_BYTES_MAX = 16_384
 
 export class HeldLease {
   readonly primaryId: string
-  /** By the monotonic clock, and by the wall clock, which goes on while a machine is suspended. */
+  /**
+   * Validity is checked against both the monotonic clock and the wall clock, which keeps running while the machine is
+   * suspended.
+   */
   untilMs = 0
   sentWallMs = Number.NEGATIVE_INFINITY
-  /** A key whose end is nearer than this, before or after, may be there at the primary and not here, or the reverse. */
+  /** Within this margin of a key's expiry time, this node and the primary may disagree on whether the key exists. */
   expiryMarginMs = 0
   generation = 0
   stable = 0
-  /** Which slots the batches up to this one have changed is not known. */
+  /** For batches up to this one, it is unknown which slots they changed. */
   unknownUpTo = 0
   /** The last batch that was found missing. */
   missing = 0
-  /** What the lease has saved since the last request, or might have. */
+  /** Reads that the lease saved from forwarding since the last request, or would have saved. */
   reads = 0
   readsSinceMs = 0
   isRequested = false
   renewAtMs = 0
   compareAtMs = 0
   roundTripMs = UNKNOWN_ROUND_TRIP_MS
-  /** Names of keys (peer-port.ts). */
+  /** Encoded names (peer-port.ts) of keys read locally and not yet reported to the primary. */
   readonly touched = new ByteWriter()
 
   constructor(primaryId: string) {
@@ -70,7 +73,7 @@ export class HeldLease {
 }
 
 export class HeldLeases {
-  /** Follows `replica-leases`. */
+  /** Reflects the `replica-leases` directive. */
   isOn = false
   readonly #parts: HeldLeasesParts
   /** One for each primary. */
@@ -91,8 +94,8 @@ export class HeldLeases {
   }
 
   /**
-   * A client wants to read the slot, which another node serves. Returns the lease if that is allowed here. The monotonic time and
-   * the wall time come in their objects, because V8 would allocate a time that is an argument.
+   * Returns the lease if the slot, whose primary is another node, may be read locally. The monotonic and wall times are
+   * passed inside objects because V8 would box them as plain arguments.
    */
   admit(
     slot: number,
@@ -103,7 +106,7 @@ export class HeldLeases {
     const { claims, copies, replica, roles } = this.#parts
     const primaryId = roles.primaryId(slot)!
     const lease = this.#find(primaryId) ?? this.#open(primaryId)
-    // After a step of the wall clock in either direction, the margin around expiries is wrong.
+    // A wall clock step in either direction invalidates the expiry margin.
     const isValid = nowMs < lease.untilMs && Math.abs(wallMs - lease.sentWallMs) < VALID_MS
     const isStable = replica.batchOf[slot]! <= lease.stable && lease.unknownUpTo <= lease.stable
     if (isFirstKey && (isStable || !isValid)) lease.reads++
@@ -117,14 +120,17 @@ export class HeldLeases {
     return undefined
   }
 
-  /** A client has read this key here. */
+  /** Records a local read of the key, to be reported to the primary. */
   touch({ touched, primaryId }: HeldLease, database: number, key: Buffer, start: number, end: number): void {
     touched.u8(database)
     touched.sized(key, start, end)
     if (touched.length >= TOUCHED_BYTES_MAX) this.#sendTouched(primaryId, touched)
   }
 
-  /** A frame of the primary says how far its batches are stable, and that this node must have those up to `last`. */
+  /**
+   * Handles the primary's report that batches up to `stable` are stable and that this node must have all batches up to
+   * `last`.
+   */
   onNews(primaryId: string, stable: number, last = 0): void {
     const lease = this.#find(primaryId)
     if (lease === undefined) return
@@ -134,7 +140,7 @@ export class HeldLeases {
     this.#parts.copies.forget()
   }
 
-  /** Without an id: all leases. A reply that is under way grants nothing any more. */
+  /** Drops the lease from this primary, or all leases if none is given. In-flight grants are then ignored. */
   end(primaryId?: string): void {
     for (const lease of this.#leases.splice(0)) {
       if (primaryId !== undefined && lease.primaryId !== primaryId) this.#leases.push(lease)
@@ -183,19 +189,20 @@ export class HeldLeases {
     const { clock } = this.#parts
     const [generation, last, stable, theirWallMs] = outcome.fields as LeaseReply
     lease.roundTripMs = Math.min(lease.roundTripMs, clock.monotonicMs() - sentMs)
-    // Without a lease all reads are counted, also those of slots that are written all the time. Only a lease shows what it saves.
+    // Back off only after a refused renewal. Without a lease, the read count overstates the benefit because it includes
+    // constantly written slots.
     if (generation === 0 && sentMs < lease.untilMs) lease.renewAtMs = sentMs + REFUSED_MS
     if (generation === 0) return
     if (generation !== lease.generation) this.#beginGeneration(lease, generation, last)
     this.onNews(lease.primaryId, stable, last)
     lease.untilMs = sentMs + VALID_MS
     lease.sentWallMs = sentWallMs
-    // The primary has read its clock between these two moments.
+    // The primary read its clock between these two instants.
     const skewMs = Math.max(Math.abs(theirWallMs - sentWallMs), Math.abs(theirWallMs - clock.wallMs()))
     lease.expiryMarginMs = Math.ceil(2 * LEASE_MS + skewMs)
   }
 
-  /** The numbers of batches in `batchOf` may be those of another primary. */
+  /** Resets per-slot state, because the batch numbers in `batchOf` may come from another primary. */
   #beginGeneration(lease: HeldLease, generation: number, last: number): void {
     const { copies, replica, roles } = this.#parts
     lease.generation = generation

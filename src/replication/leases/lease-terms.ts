@@ -1,25 +1,28 @@
 /**
- * Lease terms [Data + rule]: what a replica and its primary say to each other about a lease (granted-leases.ts).
+ * Lease messages and helpers shared by replicas and primaries (granted-leases.ts).
  */
 import type { Config } from '../../config/index.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 
-/** The reads since the last request that a lease has saved, or would have; the shortest round trip so far; `databaseOrderOf`. */
+/**
+ * The reads a lease saved (or would have) since the last request, the minimum round-trip time, and the
+ * `databaseOrderOf` hash.
+ */
 export type LeaseRequest = readonly [reads: number, roundTripMs: number, databaseOrder: number]
 
 /** `last`: the last batch that the primary has sent to the replica. */
 export type LeaseReply = readonly [generation: number, last: number, stable: number, wallMs: number]
 
-/** No grant has the generation 0. */
+/** Generation 0 is never granted, so it signals a refusal. */
 export const REFUSED: LeaseReply = [0, 0, 0, 0]
 
-/** With several primaries a lease can show the writes of one pipeline in another order, so there it must be asked for. */
+/** Leases are opt-in in sharded mode, because with multiple primaries they can expose a pipeline's writes out of order. */
 export function usesLeases(config: Config, { isTogether }: { readonly isTogether: boolean }): boolean {
   const setting = config.text('replica-leases')
   return setting === 'yes' || (setting === 'auto' && isTogether)
 }
 
-/** SWAPDB changes no digest. */
+/** Hashes the logical-to-physical database map. It is compared separately because SWAPDB does not affect digests. */
 export function databaseOrderOf({ databaseMap }: Keyspace): number {
   return databaseMap.reduce((hash, physical) => (Math.imul(hash, 0x01000193) ^ physical) >>> 0, 1)
 }

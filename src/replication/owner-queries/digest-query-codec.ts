@@ -1,28 +1,28 @@
 /**
- * Digest query codec [Rule]: digest queries and their replies as bytes. Slots come in runs (one in a fresh mesh, some
- * hundreds in a loaded one), so what adjacent slots have in common is sent once, and of empty slots nothing else.
+ * Wire format of digest queries and replies. Slots are run-length encoded (one run in a new mesh, a few hundred in a
+ * populated one): fields shared by adjacent slots are sent once, and empty slots need nothing more.
  *
- *   query   { u16 first slot, the top bit: the requester claims them | u16 count | u32 term, of a claim }*
+ *   query   { u16 first slot (top bit set for a claim) | u16 count | u32 term (claims only) }*
  *   reply   { u16 count | u8 flags (slot-summary.ts) | u32 promised term | u32 tail state
- *             | f64 version, u32 term of the purge mark | unless EMPTY: a summary of each }*
+ *             | f64 version, u32 term of the purge mark | unless EMPTY: one summary per slot }*
  *
- * The reply goes through the queried slots in their order; its runs need not be those of the query. The tail state is twice
- * the served term, plus 1 if the slot has a tail (tail-hooks.ts).
+ * The reply lists the slots in query order, but its runs need not match those of the query. The tail state is twice the
+ * served term, plus 1 if the slot has a tail (tail-hooks.ts).
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { COMPLETE, EMPTY, HELD, OWNED, type SlotSummary } from './slot-summary.ts'
 
-/** Not sent, but set by the requester: the owner has everything that the requester has. */
+/** Local flag, never sent: the owner has everything that the requester has. */
 const HOLDS_ALL = 0x80
-/** Not sent either: the requester has pulled everything that the owner has. */
+/** Local flag, never sent: the requester has pulled everything that the owner has. */
 const PULLED = 0x40
 const CLAIM = 0x8000
 const WORDS = 4
 const SUMMARY_BYTES = WORDS * Int32Array.BYTES_PER_ELEMENT
 
-/** Writes the slots at these places of a query, as runs. The slots of a query are distinct. */
+/** Encodes the slots at the given query indexes as runs. The slots of a query are distinct. */
 export function writeQuery(
   slots: ArrayLike<number>,
   claimTerms: ArrayLike<number>,
@@ -44,10 +44,10 @@ export function writeQuery(
   }
 }
 
-/** `next` moves to the next queried slot. */
+/** Iterates over the slots of a digest query. */
 export class QueryReader {
   slot = 0
-  /** 0: the slot is not claimed. */
+  /** 0 if the slot is not being claimed. */
   claimTerm = 0
   readonly #input: ByteReader
   #left = 0
@@ -82,7 +82,7 @@ export class QueryReader {
 
 export class AnswerWriter {
   readonly #out: ByteWriter
-  /** Position of the current run's count; -1: there is no run. */
+  /** Offset of the current run's count field, or -1 if no run is open. */
   #mark = -1
   #count = 0
   #flags = 0
@@ -138,29 +138,29 @@ export class AnswerWriter {
 export interface PurgeMark {
   readonly version: number
   readonly term: number
-  /** Not sent: the requester has checked its entries there since its last pull (rebalance/slot-check.ts). */
+  /** Local only: the requester has checked its entries against that node since its last pull (rebalance/slot-check.ts). */
   isChecked: boolean
 }
 
-/** What one owner has replied about the slots of a query, by their places in it. */
+/** One owner's reply to a digest query. Per-slot data is indexed by the slot's position in the query. */
 export class DigestReply {
   readonly peerId: string
-  /** Flags of slot-summary.ts; 0: the owner has replied nothing that counts. */
+  /** Flags from slot-summary.ts, or 0 if there is no usable reply for the slot. */
   readonly flags: Uint8Array
-  /** By place: the highest term under which the owner has promised the slot. */
+  /** The highest term under which the owner has promised each slot. */
   readonly promisedTerms: Uint32Array
-  /** By place: the served term of the slot at the owner, and 1 if it has a tail there (atomic/tails.ts). */
+  /** Each slot's served term at the owner, and 1 if it has a tail there (atomic/tails.ts). */
   readonly servedTerms: Uint32Array
   readonly hasTail: Uint8Array
-  /** By place, of the slots that have one. */
+  /** Keyed by query index. Slots without a purge mark are absent. */
   readonly purgeMarks = new Map<number, PurgeMark>()
-  /** The memory that a slot takes at the owner, on average; 0: it does not know. It comes before the runs, as an f64. */
+  /** Average memory per slot at the owner, or 0 if unknown. Encoded as an f64 before the runs. */
   meanSlotBytes = 0
-  /** The owner has replied the same flags about all slots, apart from EMPTY. */
+  /** Whether all slots have the same flags, ignoring EMPTY. */
   isUniform = true
-  /** Of all its promises and purge marks. */
+  /** The highest term among the owner's promises and purge marks. */
   highestTerm = 0
-  /** Null as long as the owner has data in no slot. */
+  /** Null if all queried slots are empty at the owner. */
   #sums: Int32Array | null = null
 
   constructor(peerId: string, count: number) {
@@ -180,9 +180,9 @@ export class DigestReply {
   }
 
   /**
-   * Does this owner, or former owner, have something that this node lacks? Equal summaries may differ in their expired keys,
-   * whose tombstones may be news: when this node has nothing, when it has entries and a complete owner has none, and when
-   * its copy is incomplete. Without the last rule, a rolling restart would lose them all.
+   * Whether this current or former owner may have data that this node lacks. Equal summaries can still differ in
+   * tombstones of expired keys. Those are pulled when this node has nothing, when it has entries and a complete owner
+   * has none, or when its copy is incomplete. Without the last rule, a rolling restart would lose them all.
    */
   hasNews(place: number, own: SlotSummary, isComplete: boolean): boolean {
     const flags = this.flags[place]!
@@ -197,7 +197,7 @@ export class DigestReply {
     return sums !== null && (sums[at] !== 0 || sums[at + 1] !== 0 || sums[at + 2] !== 0)
   }
 
-  /** Everything that this owner has was pulled: it has no more news. */
+  /** Records that all of this owner's data for the slot has been pulled. */
   notePulled(place: number): void {
     this.flags[place]! |= PULLED
   }
@@ -211,7 +211,7 @@ export class DigestReply {
     return (this.flags[place]! & HOLDS_ALL) !== 0
   }
 
-  /** The same entries, though perhaps other tombstones: each owner purges those in its own time. */
+  /** Compares entries only. Tombstones may differ, because each owner purges them independently. */
   hasSameEntries(place: number, { high, low }: SlotSummary): boolean {
     const sums = this.#sums
     if (sums === null) return low === 0 && high === 0
@@ -225,7 +225,7 @@ export class DigestReply {
     return sums[at] === own.low && sums[at + 1] === own.high && sums[at + 2] === (own.removals | 0)
   }
 
-  /** Reads the reply to a query about these places; false: it is malformed. */
+  /** Decodes the reply for the given query indexes. Returns false if it is malformed. */
   read(input: ByteReader, places: ArrayLike<number>): boolean {
     let at = 0
     while (!input.isAtEnd) {
@@ -253,7 +253,7 @@ export class DigestReply {
     return at === places.length && !input.isBroken
   }
 
-  /** One native copy: all requests may wait for the reply about 16384 slots. */
+  /** Uses a single native copy, because all requests may be blocked on a reply that covers 16384 slots. */
   #readSummaries(input: ByteReader, first: number, next: number): void {
     const start = input.position
     if (!input.skip((next - first) * SUMMARY_BYTES)) return

@@ -1,11 +1,12 @@
 /**
- * Digest query [Machine]: asks the other owners of many slots for their summaries, one request per owner. Each reply is
- * reported as it arrives, then the end. The request also claims the slots that the requester is to be the primary of.
+ * Queries the other owners of a set of slots for their summaries, with one request per owner. Reports each reply as it
+ * arrives, then completion. The request also claims the slots for which the requester is becoming primary.
  *
- *   asked -> replied | failed -> over, when no reply is outstanding
- *     ^-- a moment later -- refused, while others are outstanding
+ *   sent -> replied | failed -> finished, once no reply is outstanding
+ *     ^-- after a backoff -- refused, while other replies are outstanding
  *
- * An owner that refuses may not have heard yet that owners have changed. It is asked again before the slowest has replied.
+ * An owner may refuse because it has not seen the ownership change yet, so it is retried without waiting for the
+ * slowest reply.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -20,17 +21,17 @@ export interface DigestQueryEvents {
   prepare?(query: DigestQuery, answer: DigestReply, done: (isDone: boolean) => void): void
   /** One owner has replied. */
   onAnswer(query: DigestQuery, answer: DigestReply): void
-  /** No replies are outstanding; `isComplete`: none failed. */
+  /** Called when no replies are outstanding. `isComplete` is true if no request failed. */
   onEnd(query: DigestQuery, isComplete: boolean): void
 }
 
-/** The slots that one owner is asked about. */
+/** The slots to query from one owner, as indexes into `slots`. */
 interface Part {
   readonly places: Uint16Array
   count: number
 }
 
-/** An owner that is asked, and how often it has refused. */
+/** The request to one owner, with its retry state. */
 interface Refuser {
   readonly peerId: string
   readonly places: Uint16Array
@@ -38,7 +39,7 @@ interface Refuser {
   dueMs: number
 }
 
-/** Delay before an owner that refused is asked again; twice as long each time. */
+/** Initial delay before retrying an owner that refused. Doubles with each refusal. */
 const AGAIN_MS = 20
 const REFUSALS_MAX = 6
 
@@ -46,18 +47,17 @@ const REFUSALS_MAX = 6
 const body = new ByteWriter()
 
 export class DigestQuery {
-  /** By place; cut to the right length at the start of the query. */
+  /** The queried slots. Trimmed to the actual count when the query starts. */
   slots: Uint16Array
   /** In the order they arrived. */
   readonly answers: DigestReply[] = []
   readonly #claimTerms: Uint32Array
-  /** By owner: the slots it is asked about. */
   readonly #partOf = new Map<string, Part>()
   readonly #parts: ExchangeParts
   readonly #events: DigestQueryEvents
   readonly #slotsMax: number
   #count = 0
-  /** Of the last slot added: adjacent slots mostly have the same owners. */
+  /** Cached from the last `add`, because adjacent slots usually have the same owners. */
   #lastIds: readonly string[] = []
   #lastParts: Part[] = []
   readonly #refusers: Refuser[] = []
@@ -66,7 +66,7 @@ export class DigestQuery {
   #fingerprint = 0
   #endMs = 0
 
-  /** Allocates arrays for `slotsMax` slots at once: a query covers thousands of slots, and growing means copying. */
+  /** Preallocates for `slotsMax` slots, because a query covers thousands and growing would require copying. */
   constructor(parts: ExchangeParts, events: DigestQueryEvents, slotsMax: number) {
     this.#parts = parts
     this.#events = events
@@ -91,19 +91,22 @@ export class DigestQuery {
     return count
   }
 
-  /** All flags for the slot as one number; beyond six replies it is no safe integer, and means nothing. */
+  /**
+   * Packs every reply's flags for the slot into one number. Only valid for up to six replies, beyond which it is not a
+   * safe integer.
+   */
   flagsKeyOf(place: number): number {
     let word = 0
     for (let at = 0; at < this.answers.length; at++) word = word * 256 + this.answers[at]!.flags[place]!
     return word
   }
 
-  /** Has this owner replied, whatever its flags? */
+  /** Whether the peer has replied, regardless of flags. */
   hasHeard(peerId: string): boolean {
     return this.#answerOf(peerId) !== undefined
   }
 
-  /** This owner's flags for the slot; 0: nothing that counts. */
+  /** Returns this owner's flags for the slot, or 0 if there is no usable reply. */
   flagsOf(place: number, peerId: string): number {
     return this.#answerOf(peerId)?.flags[place] ?? 0
   }
@@ -112,7 +115,7 @@ export class DigestQuery {
     return this.#answerOf(peerId)?.isOwner(place) ?? false
   }
 
-  /** Adds a slot to ask these peers about; `claimTerm` 0: it is not claimed. Returns its place. */
+  /** Adds a slot to query from these peers and returns its index. A `claimTerm` of 0 means no claim. */
   add(slot: number, claimTerm: number, peerIds: readonly string[]): number {
     if (this.isFull || !this.isOver)
       assertionFailed('A slot joins only an unsent query that is not full.', { slot })
@@ -128,7 +131,7 @@ export class DigestQuery {
     return place
   }
 
-  /** Adds all other slots, like slot 0. */
+  /** Adds all remaining slots with the same claim term and peers as slot 0. */
   copyFirst(): void {
     if (this.#count !== 1 || this.slots[0] !== 0) assertionFailed('A query of all slots begins with slot 0.')
     this.#count = this.#slotsMax
@@ -140,7 +143,7 @@ export class DigestQuery {
     }
   }
 
-  /** Ends at once when there is no owner to ask. `nowMs`: of the clock that `retry` uses, if it is called. */
+  /** Completes synchronously if there is no owner to query. If `retry` is used, `nowMs` must come from the same clock. */
   start(fingerprint: number, nowMs = 0): void {
     if (!this.isOver) assertionFailed('A digest query starts once.')
     this.slots = this.slots.subarray(0, this.#count)
@@ -152,7 +155,7 @@ export class DigestQuery {
       this.#request({ peerId, places: places.subarray(0, count), refusals: 0, dueMs: nowMs }, nowMs)
   }
 
-  /** Asks owners that refused again once their delay is over, until the query's deadline. */
+  /** Retries owners that refused once their backoff has elapsed, until the query's deadline. */
   retry(nowMs: number): void {
     if (this.isOver) return
     for (const refuser of this.#refusers) {

@@ -1,6 +1,5 @@
 /**
- * Key pull [Machine]: fetches another owner's entries of some keys, as many at a time as fit into a reply, until all
- * are here.
+ * Fetches a list of keys from another owner, repeating the request for whatever did not fit in the previous reply.
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -12,18 +11,18 @@ import { type KeyName, type PeerPort, READ_AS_CLAIMANT, READ_ENTRIES, writeKeyNa
 import type { Replica } from '../writes/replica.ts'
 import type { Transfers } from '../writes/transfers.ts'
 
-/** What pulls and pushes need. */
+/** Dependencies of pulls and pushes. */
 export interface ExchangeParts {
   readonly space: Keyspace
   readonly replica: Replica
   readonly peers: PeerPort
   readonly wallMs: () => number
-  /** How long a reply with a page, or with a page's entries, may take. */
+  /** Timeout for fetching one page of versions, or that page's entries. */
   readonly deadlineMs: () => number
   readonly counters: { pages: number; keysPulled: number; keysPushed: number; bytesPulled: number }
 }
 
-/** What a part needs to query other owners and to move entries. */
+/** Dependencies of components that query other owners and transfer entries. */
 export interface OwnerParts extends OwnerContext {
   readonly replica: Replica
   readonly transfers: Transfers
@@ -38,7 +37,7 @@ export interface PulledKeys {
   bytes: number
 }
 
-/** `done` follows exactly once: within the call when there is nothing to fetch. The pull fails without `hasRoom`. */
+/** Calls `done` exactly once, synchronously if there is nothing to fetch. The pull fails if `hasCapacity` returns false. */
 export function pullKeys(
   parts: ExchangeParts,
   peerId: string,
@@ -108,7 +107,7 @@ class KeyPull {
 const URGENT_BYTES = 32 * 2 ** 20
 const URGENT_SLOTS_MAX = 1024
 
-/** How many slots may be compared at once while all requests wait for them: round trips cost more than memory then. */
+/** Concurrency limit for slot comparisons that block all requests. In that case round trips matter more than memory. */
 export function urgentSlotsMax({ space }: ExchangeParts, usualMax: number): number {
   const fitting = Math.floor((URGENT_BYTES * SLOT_COUNT) / space.usedBytes())
   return Math.max(usualMax, Math.min(URGENT_SLOTS_MAX, fitting))

@@ -1,6 +1,6 @@
 /**
- * Key versions [Rule]: asks the other owners of some keys which version of each they have. Each owner gets one frame.
- * For an owner that does not reply, `heard` is not called.
+ * Queries the other owners for their versions of a set of keys, with one frame per owner. `onVersion` is not called for
+ * owners that do not reply.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -14,10 +14,10 @@ export interface OwnedKey extends KeyName {
   readonly peerIds: readonly string[]
 }
 
-/** `here`: one of the STANDS_ constants (owner-replies.ts). */
+/** `state` is one of the KEY_STATE_ constants (owner-replies.ts). */
 export type Heard<Key> = (key: Key, peerId: string, here: number, version: number, term: number) => void
 
-/** `done` follows once, when no reply is outstanding, and not within the call. */
+/** Calls `done` once, asynchronously, when no reply is outstanding. */
 export function queryVersions<Key extends OwnedKey>(
   peers: PeerPort,
   keys: readonly Key[],

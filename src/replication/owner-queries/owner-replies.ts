@@ -1,10 +1,10 @@
 /**
- * Owner replies [Machine]: replies to other owners' queries about this node's slots: summaries, lists of versions, the
- * version of a key, whole entries, which of their offers this node lacks, and which of their entries were removed.
+ * Handles other owners' queries about this node's slots: summaries, version lists, key versions, full entries, which
+ * offered keys this node lacks, and which of their entries have been deleted.
  *
- * A digest query may also claim slots. Once a claim is granted, this owner refuses effects of earlier claimants. So the
- * reply includes everything that they will ever have confirmed with this owner's help. Effects that still wait for a
- * whole entry could yet be confirmed: a claim of their slot is granted only after that entry has arrived.
+ * A digest query may also claim slots. After granting a claim, this owner refuses effects from earlier claimants, so
+ * the reply covers everything they can ever commit with its acknowledgment. Effects still waiting for a full entry
+ * could yet be acknowledged, so a claim on their slot is granted only after that entry has arrived.
  */
 
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -36,20 +36,20 @@ import {
   writeMarks,
 } from './slot-summary.ts'
 
-/** State of a key in a reply. This one comes with the version up to which its database was flushed, or 0. */
+/** Key states in a reply. An absent key is reported with its database's flush version, or 0. */
 export const STANDS_NOWHERE = 0
 export const STANDS_AS_ENTRY = 1
 export const STANDS_AS_TOMBSTONE = 2
-/** This node's copy of the slot is incomplete: it does not know. */
+/** This node's copy of the slot is incomplete. */
 export const STANDS_UNKNOWN = 3
 
-/** How long the mean size of a slot is reused: a change of owners brings hundreds of queries. */
+/** How long the mean slot size is cached. An ownership change triggers hundreds of queries. */
 const MEAN_MS = 250
 
 export interface AnswerLimits {
-  /** Bytes of whole entries in one reply; beyond, the requester asks again for the rest. */
+  /** Soft limit on entry bytes per reply. The requester fetches the remainder with another request. */
   entriesBytes: number
-  /** An entry longer than this counts as unknown: no frame could carry it. */
+  /** Larger entries do not fit in a frame and are treated as unknown. */
   entryBytesMax: number
 }
 
@@ -57,7 +57,7 @@ export interface AnswerParts extends OwnerParts {
   readonly leases: StableWrites
   /** The slots that this node no longer owns (rebalance/migrating-slots.ts). */
   readonly migrating: { isHeld(slot: number): boolean; neededPastOwners(slot: number): boolean }
-  /** Do effects on this slot wait for a whole entry here? */
+  /** Whether effects on this slot are waiting for a full entry to be pulled. */
   hasPulls(slot: number): boolean
 }
 
@@ -68,7 +68,7 @@ export class OwnerReplies {
   readonly #keyState: KeyState
   readonly #summary = new SlotSummary()
   readonly #out = new ByteWriter()
-  /** Caches for one list of owners whether the claimant is accepted: adjacent slots mostly share the list. */
+  /** Caches whether the claimant is accepted for one owner list, which adjacent slots usually share. */
   #owners: readonly string[] | null = null
   #isAccepted = false
   #mean = { bytes: 0, untilMs: Number.NEGATIVE_INFINITY }
@@ -104,7 +104,7 @@ export class OwnerReplies {
       let flags = this.#ownershipOf(slot)
       if (flags === 0) flags = this.#formerOwnershipOf(slot)
       else if (claimTerm !== 0) flags |= this.#grant(slot, from.peer.id, claimTerm, outclaimed)
-      // After the claim: the higher term would refuse it.
+      // Must run after the claim is handled, because raising the term first would refuse it.
       if ((flags & GRANTED) === 0) this.#endFormerPromise(slot)
       if (claimTerm === 0 && replica.tails?.hasLate(slot)) flags &= ~COMPLETE
       this.#summary.measure(space, slot)
@@ -121,7 +121,7 @@ export class OwnerReplies {
     answer.end()
     if (question.isBroken) from.fail(correlation, 'not a list of slots')
     else if (isClaim && this.#parts.leases.isHolding) {
-      // The claimant must not write while a lease of this node is valid (rule 5 of granted-leases.ts).
+      // The claimant must not write while a lease granted by this node is valid (rule 5 in granted-leases.ts).
       const reply = this.#out.copy()
       this.#parts.leases.whenStable(() => from.answer(correlation, [], reply))
     } else from.answer(correlation, [], this.#out.bytes, 0, this.#out.length)
@@ -130,7 +130,7 @@ export class OwnerReplies {
     this.#parts.onOutclaimed(outclaimed)
   }
 
-  /** Of the slots that are complete here. The keys of migrating slots take memory too, and are left out. */
+  /** Mean size of the slots that are complete on this node. Excludes memory used by migrating slots. */
   #meanSlotBytes(): number {
     const { clock, completeSlots, space } = this.#parts
     if (completeSlots.missing > 0 || space.keyCount.every((count) => count === 0)) return 0
@@ -163,8 +163,8 @@ export class OwnerReplies {
   }
 
   /**
-   * A former owner that missed the change of owners stays primary with the help of the owners that stayed. That ends when
-   * one of these tells a new owner what it knows of the slot: from then on it rejects the former owner's writes.
+   * A former owner that missed the ownership change could remain primary with acks from the remaining owners. To
+   * prevent that, an owner fences it off by raising the term when reporting the slot's state to a new owner.
    */
   #endFormerPromise(slot: number): void {
     const { claims, roles } = this.#parts
@@ -172,7 +172,7 @@ export class OwnerReplies {
     if (holder !== '' && !roles.ownersOf(slot).includes(holder)) claims.learn(slot, claims.termOf(slot) + 1)
   }
 
-  /** Refuses while an owner ranked before the claimant may be primary, so that claimants do not take turns for ever. */
+  /** Refuses while a higher-ranked owner can be primary, so that competing claimants cannot livelock. */
   #grant(slot: number, claimant: string, term: number, outclaimed: number[]): number {
     const { claims, roles, selfId } = this.#parts
     if (!claims.mayGrant(slot, term) || !this.#accepts(slot, claimant)) return 0
@@ -289,15 +289,15 @@ export class OwnerReplies {
 /** A page takes about a millisecond to write. */
 const PAGE_KEYS = 1024
 const PAGE_BYTES = 1024 * 1024
-/** A key longer than this is listed nowhere: no frame could carry it. */
+/** Larger keys are omitted from version lists because they do not fit in a frame. */
 const LISTED_BYTES_MAX = 48 * 1024 * 1024
 export const REMOVALS = 0x100000000
 const CURSOR_MAX = 2 * REMOVALS - 1
 
 /**
- * One page of a slot's list of versions (entry-transfer.ts), entries first, then removals, and the cursor of the next page. The
- * cursor is a hash in the lister's own order, above 2^32 among the removals. 0 begins the list, and 0 marks its end. A page
- * always fits into a frame, if need be with a single key.
+ * Writes one page of a slot's version list (entry-transfer.ts), entries before removals, and returns the next cursor.
+ * The cursor is a position in this node's hash order, offset by 2^32 for removals. 0 marks both the start and the end
+ * of the list. A page always fits in a frame, shrinking to a single key if necessary.
  */
 export function writePage(
   space: Keyspace,

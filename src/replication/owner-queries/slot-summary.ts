@@ -1,12 +1,13 @@
 /**
- * Slot summary [Rule]: what owners compare of their slots before they compare keys. Equal summaries mean the same
- * entries with the same last writes, and the same tombstones. digest-query-codec.ts sends them.
+ * The per-slot summary that owners compare before comparing keys. Equal summaries imply the same entries at the same
+ * versions, and the same tombstones. They are sent by digest-query-codec.ts.
  *
- *   i32 low | i32 high | u32 removals | u32 expiries; before the first summary of a frame 16 f64 flush marks
+ *   i32 low | i32 high | u32 removals | u32 expiries      (16 f64 flush marks precede a frame's first summary)
  *
- * Tombstones below a flush mark do not count: the mark covers them. Those of expired keys count only for an incomplete copy:
- * each complete one makes its own. Owners purge tombstones at different times, so summaries may differ although no owner
- * missed anything; that costs a list of versions. A flush leaves a mark instead of tombstones, so marks are sent along.
+ * A flush leaves a mark instead of tombstones, so the marks are sent too, and tombstones below a mark are excluded.
+ * Tombstones of expired keys matter only for incomplete copies, because complete copies create their own. Owners purge
+ * tombstones at different times, so summaries can differ even when nothing was missed, at the cost of exchanging a
+ * version list.
  */
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
@@ -16,13 +17,13 @@ import type { Keyspace } from '../../store/keyspace.ts'
 export const OWNED = 1
 /** The replying node has a complete copy of the slot. */
 export const COMPLETE = 2
-/** Former owners must still reply to the replying node, or had to when it lost the slot. */
+/** The replying node still needs replies from past owners, or did when it lost the slot. */
 export const NEEDS_PAST = 32
-/** The claim is granted: from now on the replying node takes effects under no lower term than the requester's. */
+/** The claim is granted: the replying node now refuses effects with a term below the requester's. */
 export const GRANTED = 4
-/** The slot is empty, without even tombstones of expired keys: the summary is left out. */
+/** The slot has no entries or tombstones, even for expired keys, so its summary is omitted. */
 export const EMPTY = 8
-/** The replying node owned the slot before and still has it; with COMPLETE: as it was then, nothing missing. */
+/** The replying node is a former owner. With COMPLETE, it still has the full copy from when it lost the slot. */
 export const HELD = 16
 
 const NO_MARKS = new Float64Array(DATABASE_COUNT)
@@ -31,10 +32,10 @@ export class SlotSummary {
   low = 0
   high = 0
   removals = 0
-  /** The tombstones of expired keys: a new copy needs them too, or an older value could come back. */
+  /** Checksum of the tombstones of expired keys. A new copy needs them too, or an older value could be resurrected. */
   expiries = 0
 
-  /** Summarises this node's own slot. */
+  /** Loads the summary of a local slot. */
   measure(space: Keyspace, slot: number): void {
     this.low = space.digest.sums[slot << 1]!
     this.high = space.digest.sums[(slot << 1) + 1]!
@@ -76,7 +77,7 @@ export function writeMarks(space: Keyspace, out: ByteWriter): void {
   for (const mark of marks) out.f64(mark)
 }
 
-/** Applies flushes that another owner knows of; false: a flush mark is impossible. */
+/** Reads another owner's flush marks and applies any missed flushes. Returns false if a mark is invalid. */
 export function takeMarks(
   input: ByteReader,
   space: Keyspace,

@@ -1,33 +1,35 @@
 /**
- * Claims [Machine]: to which primary this owner has promised each of its slots, and under which term.
+ * Records the primary and term to which this owner has promised each of its slots.
  *
- * A new primary first claims its slots: a Raft election for one slot. It picks a term above all it knows and asks the
- * other owners what they know. An owner that grants the claim promises to take effects of the slot under no lower term.
- * A term is granted to one claimant only, so two nodes are never primary under the same term. Every quorum that
- * confirms a write shares an owner with the quorum of each later claim. So a recovered primary knows everything that
- * was or will be confirmed under lower terms, whatever any node believes about who is alive (Paxos: the slot is the
- * register, the term the ballot). Versions carry the term they were made under (conflict-rule.ts). A promise lasts as
- * long as the process: a restarted owner confirms nothing before the other owners have told it what they promised.
+ * A new primary first claims its slots, which amounts to a Raft election per slot. It picks a term above any it has
+ * seen and queries the other owners' state. An owner that grants the claim promises to refuse effects with a lower
+ * term. Each term is granted to only one claimant, so there are never two primaries in the same term.
+ *
+ * Every write quorum intersects the quorum of every later claim. A recovered primary therefore has every write that was
+ * or will be committed under lower terms, regardless of failure detection (in Paxos terms, the slot is the register and
+ * the term is the ballot). Versions carry the term in which they were created (conflict-rule.ts).
+ *
+ * Promises are lost on restart, so a restarted owner acknowledges nothing until the other owners have reported theirs.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { isUniform } from './columns.ts'
 
-/** The number of no node. */
+/** Holder index meaning "no node". */
 const NONE = 0
 const NAMES_MAX = 0xffff
-/** Terms may jump by this much. At ten claims a second that is more than a day. */
+/** Largest accepted term jump. At ten claims per second, this covers more than a day. */
 const TERM_JUMP_MAX = 2 ** 20
 /** A digest reply has 31 bits for a term. Peers may use only the lower half, so own claims never wrap. */
 export const TERM_MAX = 2 ** 31 - 1
 export const PEER_TERM_MAX = 2 ** 30
 
-/** Called once this owner knows what it has promised in the slot, including promises before its restart. */
+/** Called once this owner has recovered its promised term for the slot, including promises from before a restart. */
 type OnInformed = (slot: number, promisedTerm: number) => void
 
 export class Claims {
   readonly #onInformed: OnInformed
-  /** By slot: the promised primary, as index of `#names`. */
+  /** The promised primary of each slot, as an index into `#names`. */
   readonly #holders = new Uint16Array(SLOT_COUNT)
   readonly #terms = new Uint32Array(SLOT_COUNT)
   readonly #isInformed = new Uint8Array(SLOT_COUNT)
@@ -35,18 +37,21 @@ export class Claims {
   #numbers = new Map<string, number>()
   #lastId = ''
   #lastNumber = NONE
-  /** All slots have one term and one holder, and this owner is informed of all. Undefined: they have changed since the last look. */
+  /** Caches whether all slots share one term and holder and have had their promises recovered. Undefined after a change. */
   #isJoint: boolean | undefined = undefined
   /** How often this owner has raised a term without a claim. */
   learntCount = 0
-  /** Of any slot. */
+  /** The highest term across all slots. */
   highestTerm = 0
 
   constructor(onInformed: OnInformed = () => {}) {
     this.#onInformed = onInformed
   }
 
-  /** This process has never promised a slot, nor heard of a term. So it has taken no effects and served no slot either. */
+  /**
+   * Whether this process has never promised a slot or learned a term, and so has neither accepted effects nor served a
+   * slot.
+   */
   get isBlank(): boolean {
     return this.#lastId === '' && this.learntCount === 0
   }
@@ -59,13 +64,13 @@ export class Claims {
     return isUniform(this.#holders)
   }
 
-  /** The term under which this owner knows that it has promised all slots to this node; 0: it has not. */
+  /** Returns the term under which all slots are known to be promised to node `id`, or 0 if they are not. */
   jointTermOf(id: string): number {
     this.#isJoint ??= this.haveOneTerm && this.haveOneHolder && !this.#isInformed.includes(0)
     return this.#isJoint && this.holderOf(0) === id ? this.#terms[0]! : 0
   }
 
-  /** Only while `isBlank`: then no acknowledgement waits for `onInformed`. */
+  /** Marks all promises as recovered. Requires `isBlank`, which guarantees that no ack is waiting for `onInformed`. */
   informAll(): void {
     if (!this.isBlank) assertionFailed('Only a node without promises skips their recovery.')
     this.#isInformed.fill(1)
@@ -95,7 +100,7 @@ export class Claims {
     if (term > this.highestTerm) this.highestTerm = term
   }
 
-  /** Before its restart this owner has promised no higher term. Whom it has promised it is not known. */
+  /** Restores an upper bound on the terms promised before a restart. The holders remain unknown. */
   restore(term: number): void {
     if (!this.isBlank) assertionFailed('Terms are restored before the first claim.')
     if (term === 0) return
@@ -110,8 +115,8 @@ export class Claims {
   }
 
   /**
-   * Other owners have promised the slot under this term, so this owner takes effects under no lower term either. False:
-   * it did so already, or the term is impossibly high.
+   * Adopts a term promised by other owners, so that this owner also refuses lower terms. Returns false if the term is
+   * not newer or is implausibly high.
    */
   learn(slot: number, term: number): boolean {
     if (term <= this.#terms[slot]! || !this.isPossible(slot, term)) return false
@@ -128,12 +133,12 @@ export class Claims {
     if (!this.haveOneTerm) this.#terms.fill(this.#terms.reduce((highest, term) => Math.max(highest, term)))
   }
 
-  /** Does this owner know what it has promised in the slot, including promises before its restart? */
+  /** Whether this owner has recovered its promised term for the slot, including promises from before a restart. */
   isInformed(slot: number): boolean {
     return this.#isInformed[slot] === 1
   }
 
-  /** Enough other owners have reported what they promised in the slot. */
+  /** Called when enough other owners have reported their promised terms for the slot. */
   inform(slot: number): void {
     if (this.#isInformed[slot] === 1) return
     this.#isInformed[slot] = 1
@@ -141,26 +146,26 @@ export class Claims {
     this.#onInformed(slot, this.#terms[slot]!)
   }
 
-  /** Empty: the slot is promised to no node, or to one unknown here. */
+  /** Returns an empty string if the slot is not promised or the holder is unknown. */
   holderOf(slot: number): string {
     return this.#names[this.#holders[slot]!]!
   }
 
-  /** False: the term is so high that there cannot have been so many claims. */
+  /** Returns false if the term is too high to have resulted from real claims. */
   isPossible(slot: number, term: number): boolean {
     return term <= PEER_TERM_MAX && term - this.#terms[slot]! <= TERM_JUMP_MAX
   }
 
-  /** May a peer claim the slot under this term? An owner that knows no term yet cannot measure the jump. */
+  /** Whether a peer may claim the slot under this term. The jump limit does not apply if no term is known yet. */
   mayGrant(slot: number, term: number): boolean {
     const promised = this.#terms[slot]!
     return term > promised && (promised === 0 ? term <= PEER_TERM_MAX : this.isPossible(slot, term))
   }
 
   /**
-   * Promises the slot to a primary that writes under this term; false: a higher one is promised. A primary that writes has
-   * promises of a quorum. This owner's need not be among them: it may have promised a lower term, or this term to a claimant
-   * whose claim failed.
+   * Promises the slot to a primary writing under this term. Returns false if a higher term is promised or the term is
+   * implausible. A writing primary holds promises from a quorum, which need not include this owner: it may have
+   * promised a lower term, or the same term to a claimant that failed.
    */
   promiseIfCurrent(slot: number, senderId: string, term: number): boolean {
     const promised = this.#terms[slot]!
@@ -173,7 +178,7 @@ export class Claims {
     return true
   }
 
-  /** The terms of one mesh mean nothing in another. */
+  /** Resets all promises, because terms are not comparable across meshes. */
   forgetMesh(): void {
     for (const bySlot of [this.#holders, this.#terms, this.#isInformed]) bySlot.fill(0)
     this.#lastId = ''
@@ -181,15 +186,15 @@ export class Claims {
     this.#isJoint = undefined
   }
 
-  /** This node no longer owns the slot. */
+  /** Called when this node stops owning the slot. */
   release(slot: number): void {
     this.#isJoint = undefined
     this.#holders[slot] = NONE
-    // A former owner confirms nothing: batches whose acknowledgement was withheld for this slot count as lost.
+    // A former owner acknowledges nothing, so batches whose ack was withheld for this slot count as lost.
     if (this.#isInformed[slot] === 0) this.#onInformed(slot, Number.POSITIVE_INFINITY)
   }
 
-  /** Remembers the last id: effects and claims come in runs of one sender. */
+  /** Caches the last lookup, because consecutive effects and claims usually come from the same sender. */
   #numberOfLast(id: string): number {
     if (id !== this.#lastId) {
       this.#lastNumber = this.#numberOf(id)
@@ -209,7 +214,7 @@ export class Claims {
     return number
   }
 
-  /** Frees numbers that no slot uses. There are fewer slots than numbers, so some are always free. */
+  /** Frees unused holder indexes. There are fewer slots than indexes, so this always frees some. */
   #dropUnused(): void {
     const names = this.#names
     this.#names = ['']

@@ -1,8 +1,10 @@
-/** Columns [Rule]: questions about an array with one value for each slot, answered without a loop in JavaScript. */
+/**
+ * Checks on per-slot typed arrays that run natively instead of looping in JavaScript.
+ */
 
 type Column = Uint8Array | Uint16Array | Uint32Array | Float64Array
 
-/** True if all values are equal: then the column is equal to itself, shifted by one value. */
+/** Checks that all values are equal by comparing the array with itself shifted by one element. */
 export function isUniform({ BYTES_PER_ELEMENT, buffer, byteLength, byteOffset }: Column): boolean {
   const bytes = Buffer.from(buffer, byteOffset, byteLength)
   return bytes.compare(bytes, BYTES_PER_ELEMENT, byteLength, 0, byteLength - BYTES_PER_ELEMENT) === 0

@@ -1,12 +1,12 @@
 /**
- * Complete slots [Data]: the slots of which this node has a complete copy: it has recovered the slot and lost nothing since.
- * A slot this node has just gained is missing until it is recovered. So are all slots after this node was out of the mesh.
+ * Tracks the slots for which this node has a complete copy, meaning it has recovered the slot and lost nothing since. A
+ * newly gained slot is missing until recovered, as are all slots after the node rejoins the mesh.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 
 export class CompleteSlots {
-  /** Owned slots without a complete copy here. */
+  /** Number of owned slots without a complete copy. */
   missing = 0
   ownedCount = 0
   readonly #isOwned = new Uint8Array(SLOT_COUNT)
@@ -30,7 +30,7 @@ export class CompleteSlots {
     return this.#isOwned[slot] === 1 && this.#isComplete[slot] === 0
   }
 
-  /** Notes whether this node owns the slot. True: it has just become an owner. */
+  /** Records whether this node owns the slot. Returns true if it has just become an owner. */
   own(slot: number, isOwned: boolean): boolean {
     const isNew = isOwned && this.#isOwned[slot] === 0
     if (isNew || !isOwned) this.forget(slot)
@@ -44,7 +44,10 @@ export class CompleteSlots {
     return isNew
   }
 
-  /** At the last recovery, did a quorum hold exactly the entries of this node? Then none of them had been deleted. */
+  /**
+   * Whether a quorum held exactly this node's entries at the last recovery, which proves that none of them had been
+   * deleted.
+   */
   isShared(slot: number): boolean {
     return this.#isShared[slot] === 1
   }
@@ -59,7 +62,7 @@ export class CompleteSlots {
     if (this.#isOwned[slot] === 1) this.missing++
   }
 
-  /** This node owns all slots and has complete copies. Returns how many of them it did not have. */
+  /** Marks all slots as owned and complete. Returns how many were not before. */
   learnAll(): number {
     const count = SLOT_COUNT - this.ownedCount + this.missing
     this.#isOwned.fill(1)
@@ -69,7 +72,7 @@ export class CompleteSlots {
     return count
   }
 
-  /** This node now has a complete copy. False: it had one already. */
+  /** Marks the slot as complete. Returns false if it already was. */
   learn(slot: number): boolean {
     if (this.#isComplete[slot] === 1) return false
     if (this.#isOwned[slot] === 1) this.missing--

@@ -1,6 +1,6 @@
 /**
- * Context [Data]: what the parts of replication and routing on one node share. A part gets the context in its constructor,
- * together with the other parts that it calls, and binds its own verbs there.
+ * State shared by a node's replication and routing components. Each component receives the context and its other
+ * dependencies in its constructor, where it also binds its verb handlers.
  */
 import type { MeshClock } from '../../scheduling/clock.ts'
 import type { NodeState } from '../../session/node-state.ts'
@@ -13,15 +13,18 @@ import type { CompleteSlots } from './complete-slots.ts'
 import type { PastOwners } from './past-owners.ts'
 import type { SlotRoles } from './slot-roles.ts'
 
-/** While replicas hold leases, nothing may show a write before they have it (leases/granted-leases.ts). */
+/** While replicas hold leases, no write may be exposed until they have it (leases/granted-leases.ts). */
 export interface StableWrites {
-  /** False: nothing has to wait. */
+  /** If false, `whenStable` runs its callback immediately. */
   readonly isHolding: boolean
-  /** Calls `run` when all writes until the end of this round are stable, in the order of the calls. Perhaps within the call. */
+  /**
+   * Calls `run`, possibly synchronously, once all writes up to the end of this event loop iteration are stable.
+   * Callbacks run in order.
+   */
   whenStable(run: () => void): void
 }
 
-/** Its functions may be called without their object. */
+/** The methods do not use `this` and can be destructured. */
 export interface MeshContext {
   readonly selfId: string
   readonly isEdge?: boolean
@@ -34,23 +37,26 @@ export interface MeshContext {
   readonly clock: MeshClock
   /** The fingerprint of the placement. Owners compare slots only if their fingerprints are equal. */
   fingerprint(): number
-  /** Does this node believe that the peer is alive? */
+  /** Whether the peer is considered alive. */
   mayAnswer(peerId: string): boolean
-  /** Is this node serving clients, so that they would notice its background work? */
+  /** Whether this node is serving clients that background work could slow down. */
   isServing(): boolean
-  /** There is something to flush at the end of this round of the event loop. */
+  /** Schedules a flush at the end of this event loop iteration. */
   wake(): void
 }
 
-/** The parts of replication also share what this node knows and has promised as an owner. */
+/** Adds the ownership and promise state shared by the replication components. */
 export interface OwnerContext extends MeshContext {
   readonly claims: Claims
   readonly past: PastOwners
   readonly completeSlots: CompleteSlots
-  /** Promises the slot to a primary that writes under this term. False: a higher term is promised. */
+  /** Promises the slot to a primary writing under this term. Returns false if a higher term is promised. */
   admitEffects(slot: number, senderId: string, term: number): boolean
-  /** Some node was primary under this term, which deposes a primary with a lower one. False: the term is impossibly high. */
+  /**
+   * Records that some node was primary under this term, deposing any primary with a lower one. Returns false if the
+   * term is implausibly high.
+   */
   noteTerm(slot: number, term: number): boolean
-  /** This node stops serving these slots, because another owner claims them. It claims them again if it remains their primary. */
+  /** Stops serving slots that another owner has claimed. This node reclaims them if it remains their primary. */
   onOutclaimed(slots: readonly number[]): void
 }

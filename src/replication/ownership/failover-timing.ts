@@ -1,25 +1,31 @@
 /**
- * Failover timing [Data]: how long a node may be silent. Peers replace a primary that has been silent for too long. A
- * primary that may have been replaced stops serving before that. Terms keep writes correct whatever the clocks do
- * (claims.ts). This order keeps a frozen or partitioned primary from serving stale reads after its replacement:
+ * Failover timeouts. Peers replace a primary that has been silent for too long, and the primary stops serving before
+ * that can happen. Terms keep writes correct regardless of clocks (claims.ts). These inequalities additionally keep a
+ * stalled or partitioned primary from serving stale reads after it has been replaced:
  *
- *   a frozen node stops trusting itself (PAUSE)  <  its peers declare it dead (silence of a link), less one ping
- *   a partitioned primary stops serving (PRESENCE, checked every interval)  <  the same
+ *   stalled primary       PAUSE_MS                             <  link silence timeout - ping interval
+ *   partitioned primary   PRESENCE_MS + PRESENCE_INTERVAL_MS   <  link silence timeout - ping interval
  *
- * `pingIdleMs` and `silenceMs` of a link (transport/link-ports.ts) are the other half.
+ * The right-hand side comes from `silenceMs` and `pingIdleMs` in transport/link-ports.ts.
  */
 
-/** An owner not heard for this long may be dead: a primary that needs it for a quorum stops serving. */
+/** An owner not seen for this long may be dead. A primary that needs it for a quorum stops serving. */
 export const PRESENCE_MS = 1500
-/** Presence is checked again after this long, or at once after the process was paused. */
+/** Interval between checks that a quorum is still reachable. */
 export const PRESENCE_INTERVAL_MS = 100
-/** For this long after nodes came, went or fell silent, requests for slots without a primary wait for a new one. */
+/**
+ * For this long after a node joins, leaves or becomes unreachable, requests for slots without a primary wait for a new
+ * one.
+ */
 export const FLUX_MS = 3000
-/** A node whose process stood still for this long may have been replaced. Above any stall of a healthy node. */
+/** A node that stalled for this long may have been replaced. Longer than any stall of a healthy node. */
 export const PAUSE_MS = 1500
 
-/** How long a replica may answer reads (leases/granted-leases.ts). A write waits so long for one that freezes. */
+/** Duration of a replica read lease (leases/granted-leases.ts), and so the longest a write waits for a stalled holder. */
 export const LEASE_MS = 90
 
-/** After a change of owners, requests wait for the claims of the new primaries. Other digest queries are put off for this long. */
+/**
+ * After an ownership change, requests are blocked on the new primaries' claims, so other digest queries are deferred
+ * for this long.
+ */
 export const CLAIMS_FIRST_MS = 300

@@ -1,7 +1,6 @@
 /**
- * Owners table, owner lists [Data]: the owners of each slot by name, in rank order. Slots with the same owners share
- * one list. So two slots with the same list have the same owners, without comparing names, and a result for one slot
- * also holds for the other. There are a few dozen lists for 16384 slots.
+ * The owners of each slot, in rank order. Owner lists are interned (a few dozen cover all 16384 slots), so they can be
+ * compared by identity, and a result computed for one slot can be reused for others with the same list.
  */
 import { rangeEnd } from '../../placement/placement.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -10,14 +9,14 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 export interface Group {
   /** The other owners. */
   readonly peerIds: readonly string[]
-  /** Confirmations of peers that make a quorum of all owners, together with this node's own copy. */
+  /** Number of peer acks that form a quorum together with this node's own copy. */
   readonly acksForQuorum: number
 }
 
-/** An empty place in a table of owners. */
+/** Marks an empty cell in an owners table. */
 export const NO_MEMBER = 0xffff
 
-/** Owners by number of the member: `owners[slot * copies + rank]`. */
+/** `owners[slot * copies + rank]` is an index into `members`. */
 export interface OwnersTable {
   readonly members: readonly string[]
   /** Number of owners of each slot. */
@@ -29,11 +28,11 @@ export const NO_TABLE: OwnersTable = { members: [], copies: 0, owners: new Uint1
 
 export class OwnerLists {
   readonly table: OwnersTable
-  /** Each distinct list once, in the order of their first slots. */
+  /** The distinct owner lists, ordered by their first slot. */
   readonly all: (readonly string[])[] = []
   /** By slot: index of its list in `all`. */
   readonly numbers = new Uint16Array(SLOT_COUNT)
-  /** For each range of adjacent slots with the same list: the first slot after it. */
+  /** Exclusive end of each range of adjacent slots that share a list. */
   readonly #ends: number[] = []
 
   constructor(table: OwnersTable) {

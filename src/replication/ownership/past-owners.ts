@@ -1,46 +1,48 @@
 /**
- * Past owners [Machine]: who owned each slot since this node recovered it last, and whether enough of them have replied.
+ * Tracks who has owned each slot since this node last recovered it, and whether enough of those owners have replied
+ * (compare past intervals in Ceph).
  *
- * A confirmed write lies with a quorum of the slot's owners of that time. When one of them is not an owner any more, today's
- * owners may all have missed the write: after a split that took two of three away, or when a mesh founds itself anew around
- * an empty node. So the time until such a change is remembered as an interval, until this node has recovered the slot. For
- * that, enough owners of the interval must reply:
+ * A committed write is stored on a quorum of the slot's owners at that time. Once one of them stops being an owner, all
+ * current owners may have missed the write, for example after a partition removed two of three, or when a mesh is
+ * bootstrapped again around an empty node. The period before such a change is therefore recorded as an interval until
+ * this node has recovered the slot. Recovery needs replies from either:
  *
- *   so many complete copies that each quorum has one of them | all, complete or not: no node is left that knows more
+ * - enough of the interval's owners with complete copies to intersect every quorum, or
+ * - all of the interval's owners, complete or not, since then no other node can have more data.
  *
- * Owners may change again before any of them has recovered the slot, and no other node can tell whether one had. Then the
- * owners of each interval must reply, the latest first, back to those of which one reports that it had recovered the slot.
+ * Ownership may change again before any owner has recovered the slot, and other nodes cannot know whether one did.
+ * Intervals are therefore checked newest first, back to one in which an owner reports that it had recovered the slot.
  *
- * A decommissioned node has handed on its data and counts as heard. So does a node whose data the operator declared
- * lost. The intervals are what this node has seen itself: after a restart there are none.
+ * A decommissioned node has handed off its data and counts as having replied, as does a node whose data the operator
+ * declared lost. Intervals cover only changes this process has observed, so there are none after a restart.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { isUniform } from './columns.ts'
 import { NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
 
-/** What a node has replied about a slot. */
+/** A node's reply status for a slot. */
 export const UNHEARD = 0
 export const HEARD = 1
 export const HEARD_COMPLETE = 2
 /** Complete, and recovered when it owned the slot: its copy includes all that earlier owners had. */
 export const HEARD_RECOVERED = 3
 
-/** A bit for each. Beyond, the oldest is forgotten. */
+/** Each interval uses one bit. Beyond this limit, the oldest is dropped. */
 const INTERVALS_MAX = 32
 
 const DATA_LOST_MAX = 1024
 
 const NOBODY: readonly string[] = []
 
-/** The time until a change of owners. It counts for the slots that lost an owner then. */
+/** The period before an ownership change. Applies to the slots that lost an owner in that change. */
 interface Interval {
   readonly lists: OwnerLists
   readonly dataLost: Set<string>
   readonly bit: number
 }
 
-/** The last result of `of`; the slot itself may have recovered since. */
+/** Cached result of `of`. The slot may have been recovered since. */
 interface KnownOwners {
   readonly slot: number
   readonly open: number
@@ -78,53 +80,56 @@ class Replies {
 export class PastOwners {
   #table: OwnersTable = NO_TABLE
   #change = 0
-  /** The latest first. */
+  /** Newest first. */
   #intervals: Interval[] = []
   /** By slot: bits of the intervals whose owners must still reply. */
   readonly #open = new Uint32Array(SLOT_COUNT)
-  /** The same, before the latest change of owners. */
+  /** Copy of `#open` from before the latest ownership change. */
   readonly #wasOpen = new Uint32Array(SLOT_COUNT)
   /**
-   * By slot: all owners before the latest change. Empty: this node has recovered the slot since, or today's owners may have
-   * forgotten what they confirmed since, because some node has restarted.
+   * Each slot's owners before the latest change. Empty if this node has since recovered the slot, or if a node has
+   * restarted, so that the current owners may have lost writes they acknowledged.
    */
   readonly #before = new Array<readonly string[]>(SLOT_COUNT).fill(NOBODY)
   /** Members whose reply will not be needed after the next change of owners. */
   readonly #dataLost = new Set<string>()
-  /** By member: birth of its process. */
+  /** Process generation of each member. */
   readonly #births = new Map<string, number>()
-  /** By member: the start time of the process that this node was last linked with. */
+  /** Each member's process start time, as of the last link to it. */
   readonly #linkedStarts = new Map<string, number>()
   readonly #replies = new Replies()
   #known: KnownOwners | null = null
 
-  /** Must past owners reply before this node serves the slot? */
+  /** Whether past owners must reply before this node serves the slot. */
   areNeeded(slot: number): boolean {
     return this.#open[slot] !== 0
   }
 
-  /** True: no slot has past owners. */
+  /** True if no slot has past owners. */
   get isEmpty(): boolean {
     return this.#intervals.length === 0
   }
 
-  /** Was that so before the latest change of owners? */
+  /** The value of `areNeeded` before the latest ownership change. */
   wereNeeded(slot: number): boolean {
     return this.#wasOpen[slot] !== 0
   }
 
-  /** All owners before the latest change, if today's owners still know all that they have confirmed since; else empty. */
+  /**
+   * Returns the owners before the latest change, or an empty list if the current owners may have lost writes
+   * acknowledged since.
+   */
   beforeChange(slot: number): readonly string[] {
     return this.#before[slot]!
   }
 
-  /** This node has recovered the slot. */
+  /** Called when this node has recovered the slot. */
   forgetSlot(slot: number): void {
     this.#open[slot] = 0
     this.#before[slot] = NOBODY
   }
 
-  /** Takes over the current owners; returns the number of the change that brought them. */
+  /** Updates to the current owners table. Returns the sequence number of that ownership change. */
   follow(table: OwnersTable): number {
     if (table === this.#table) return this.#change
     this.onOwners(this.#table, table)
@@ -134,7 +139,7 @@ export class PastOwners {
 
   onOwners(before: OwnersTable, now: OwnersTable): void {
     this.#wasOpen.set(this.#open)
-    // This node was no member: the mesh may have had owners that it has never heard of.
+    // This node was not a member, so the mesh may have had owners it never saw.
     if (before.copies === 0) this.#before.fill(NOBODY)
     for (const id of this.#dataLost)
       if (now.members.includes(id) && !before.members.includes(id)) this.#dataLost.delete(id)
@@ -163,7 +168,10 @@ export class PastOwners {
     if (hasAnyLost) this.#intervals.unshift({ lists, dataLost: new Set(this.#dataLost), bit })
   }
 
-  /** Before all that this node has seen, any slot may have been with any of these nodes: they have disks (mesh/roll-call.ts). */
+  /**
+   * Adds an oldest interval in which these nodes own every slot, because any slot may be on their disks
+   * (mesh/roll-call.ts).
+   */
   addEarliest(ids: readonly string[]): void {
     const owners = new Uint16Array(SLOT_COUNT * ids.length)
     for (let at = 0; at < owners.length; at++) owners[at] = at % ids.length
@@ -194,7 +202,7 @@ export class PastOwners {
     return [...ids]
   }
 
-  /** The member runs as this process. If it ran as another before, it has forgotten what it confirmed. */
+  /** Records a member's process generation. If it has restarted, it has lost the writes it acknowledged. */
   onBirth(id: string, birth: number): void {
     const known = this.#births.get(id)
     if (known !== undefined && birth <= known) return
@@ -202,22 +210,22 @@ export class PastOwners {
     if (known !== undefined) this.#before.fill(NOBODY)
   }
 
-  /** Gossip raises a birth above earlier ones, but the start time of a link is a wall time: after a restart it may be lower. */
+  /** Gossip generations always increase, but a link's start time is wall-clock time and may go backward after a restart. */
   onLinkUp(id: string, startedMs: number): void {
     if (startedMs < (this.#linkedStarts.get(id) ?? startedMs)) this.#before.fill(NOBODY)
     this.#linkedStarts.set(id, startedMs)
     this.onBirth(id, startedMs)
   }
 
-  /** The member was removed for good. */
+  /** Called when the member is permanently removed. */
   forgetMember(id: string): void {
     this.#births.delete(id)
     this.#linkedStarts.delete(id)
   }
 
   /**
-   * Past owners that must still reply, perhaps with this node among them: those of the latest interval, or `all`.
-   * Adjacent slots that wait for the same owners share one array.
+   * Returns the past owners that must still reply, possibly including this node. Unless `all` is set, only the latest
+   * interval is considered. Adjacent slots waiting for the same owners share one array.
    */
   of(slot: number, all = true): readonly string[] {
     const open = this.#open[slot]!
@@ -236,13 +244,13 @@ export class PastOwners {
     return this.#known.ids
   }
 
-  /** Do both slots have the same past owners, and wait for the same of them? */
+  /** Whether both slots have the same past owners and are waiting for the same ones. */
   areAlike(slot: number, other: number): boolean {
     if (this.#open[slot] !== this.#open[other] || this.#before[slot] !== this.#before[other]) return false
     return this.#haveSamePast(slot, other)
   }
 
-  /** The same for all slots. */
+  /** Whether `areAlike` holds for all slots. */
   get areAllAlike(): boolean {
     const [before] = this.#before
     const isShared = ({ bit, lists }: Interval): boolean =>
@@ -264,8 +272,9 @@ export class PastOwners {
   }
 
   /**
-   * Have enough past owners replied? If none reports that it had recovered the slot, there may have been even earlier
-   * owners, unknown here. Then this node must have a complete copy from the oldest interval, or all owners in it must reply.
+   * Whether enough past owners have replied. If none reports having recovered the slot, there may be earlier owners
+   * unknown to this node. In that case this node must have a complete copy from the oldest interval, or all owners of
+   * that interval must reply.
    */
   haveReplied(slot: number, replyOf: (id: string) => number, selfId: string): boolean {
     const replies = this.#replies
@@ -281,7 +290,7 @@ export class PastOwners {
     return isBeginningKnown
   }
 
-  /** Is some owner before the latest change no member any more, though it has not handed on its data and was not given up? */
+  /** Whether an owner from the latest interval has left the mesh without handing off its data or being declared lost. */
   hasLostOwner(slot: number, isMember: (id: string) => boolean): boolean {
     for (const { bit, dataLost, lists } of this.#intervals)
       if ((this.#open[slot]! & bit) !== 0)
@@ -297,7 +306,7 @@ export class PastOwners {
     if (replies.count === 0) assertionFailed('A slot that lost an owner had owners.', { slot })
   }
 
-  /** Stops waiting for this member's reply; false: it owned nothing in any interval. */
+  /** Stops waiting for this member's reply. Returns false if it appears in no interval. */
   markDataLost(id: string): boolean {
     let isAwaited = false
     if (this.#dataLost.size < DATA_LOST_MAX) this.#dataLost.add(id)

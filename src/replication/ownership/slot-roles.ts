@@ -1,14 +1,14 @@
 /**
- * Slot roles [Machine]: this node's role for each slot, in the one form the hot path reads: a byte per slot.
+ * This node's role for each slot, stored as one byte per slot for the hot path.
  *
  *   ELSEWHERE    another node is the primary: forward
  *   SERVING      this node is the primary and has recovered the slot: run
  *   RECOVERING   this node is the primary but may have missed writes: recover first
  *   NOBODY       no owner can be primary: refuse
  *
- * The primary is the first owner, in rank order, that is believed alive and ready (Dynamo 4.6 has no primary; here it
- * serialises writes). A new primary starts as recovering. A primary serves only while it hears enough owners for a
- * quorum. That is checked before each turn, so a process that was frozen notices before it replies.
+ * The primary is the first owner in rank order that is considered alive and ready (Dynamo 4.6 has no primary; here it
+ * serializes writes). A new primary starts out recovering. A primary serves only while it is in contact with a quorum
+ * of owners. That is checked before serving each connection's requests, so a stalled process notices before it replies.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -29,14 +29,14 @@ export interface MemberBelief {
   mayBePrimary(id: string): boolean
   /** Alive, though perhaps not ready: the node stores what it is sent. */
   mayHold(id: string): boolean
-  /** The node stays the primary of its slots, but this node cannot send it requests. Only edge nodes tell that from a failure. */
+  /** The node is still primary of its slots, but unreachable from here. Only edge nodes distinguish this from a failure. */
   isOutOfReach?(id: string): boolean
-  /** Monotonic milliseconds of the last sign of life. */
+  /** Monotonic time at which the node was last seen. */
   heardMs(id: string): number
 }
 
 export interface RoleEvents {
-  /** Recover these slots before they are served, and take care of the commands that wait for them. */
+  /** These slots need recovery before they are served. The listener also handles the commands waiting on them. */
   onRecovering(slots: readonly number[]): void
   /** This node is no longer the primary of these slots. */
   onLost(slots: readonly number[]): void
@@ -44,7 +44,7 @@ export interface RoleEvents {
 
 export class SlotRoles {
   readonly roles = new Uint8Array(SLOT_COUNT).fill(NOBODY)
-  /** By slot: number of the primary, or NO_MEMBER. */
+  /** Member index of each slot's primary, or NO_MEMBER. */
   readonly primaries = new Uint16Array(SLOT_COUNT).fill(NO_MEMBER)
   readonly groupOf = new Uint16Array(SLOT_COUNT)
   readonly #isOwned = new Uint8Array(SLOT_COUNT)
@@ -61,17 +61,17 @@ export class SlotRoles {
   groups: readonly Group[] = []
   table: OwnersTable = NO_TABLE
   lists = new OwnerLists(NO_TABLE)
-  /** This node is an owner of every slot, as in each mesh with no more nodes than copies. */
+  /** Whether this node owns every slot, as it does when the node count does not exceed the replication factor. */
   ownsAll = false
-  /** Some group has too few owners in reach for a quorum: each command must check its own group. */
+  /** Whether some group has no reachable quorum. If so, each command must check its own group. */
   hasLapses = false
-  /** Nodes come, go or fall silent: slots may soon have another primary. */
+  /** A node recently joined, left or became unreachable, so slots may soon change primary. */
   isInFlux = false
   #newsMs = Number.NEGATIVE_INFINITY
   /** No slot below this one is recovering. */
   #recoveringFrom = 0
   #lapsed = new Uint8Array(0)
-  /** By number of the member, as of the last update. */
+  /** By member index, as of the last update. */
   #mayBePrimary: readonly boolean[] = []
   #isOutOfReach: readonly boolean[] = []
   #lookedMs = Number.NEGATIVE_INFINITY
@@ -80,7 +80,7 @@ export class SlotRoles {
   readonly #events: RoleEvents
   readonly #presenceMs: () => number
 
-  /** `presenceMs`: how long the last sign of life of an owner counts; the suspicion time. */
+  /** `presenceMs` is the suspicion timeout: how long an owner counts as reachable after it was last seen. */
   constructor(
     selfId: string,
     belief: MemberBelief,
@@ -95,12 +95,12 @@ export class SlotRoles {
     this.#presenceMs = presenceMs
   }
 
-  /** Does another node own some slot together with this one? */
+  /** Whether this node shares ownership of any slot with another node. */
   get hasPeers(): boolean {
     return this.groups.some(({ peerIds }) => peerIds.length > 0)
   }
 
-  /** A new placement, or other nodes may be primary now. */
+  /** Recomputes roles after a change in placement or in which nodes can be primary. */
   update(table: OwnersTable, nowMs: number): void {
     this.counters.updates++
     // With new owners, each slot must be recovered again: the old owners' replies say nothing about the new ones.
@@ -144,7 +144,7 @@ export class SlotRoles {
     if (recovering.length > 0) this.#events.onRecovering(recovering)
   }
 
-  /** Called before each turn: are enough owners still heard? */
+  /** Checks that a quorum of owners is still reachable. Called before serving a connection's requests. */
   look(nowMs: number): void {
     if (nowMs - this.#lookedMs >= PRESENCE_INTERVAL_MS) this.#findLapses(nowMs)
   }
@@ -166,11 +166,11 @@ export class SlotRoles {
     }
     this.hasLapses = hasLapses
     this.isInFlux = nowMs - this.#newsMs < FLUX_MS
-    // The owners that were out of reach may have followed another primary meanwhile.
+    // The unreachable owners may have followed another primary in the meantime.
     if (recovered.size > 0) this.#recoverWhere((slot) => recovered.has(this.groupOf[slot]!))
   }
 
-  /** Has this node heard a quorum of the owners of each of its slots since then? */
+  /** Whether a quorum of the owners of every owned slot has been seen since `oldestMs`. */
   hasHeardQuorums(oldestMs: number): boolean {
     return !this.hasLapses && this.groups.every((group) => this.#hasHeardQuorum(group, oldestMs))
   }
@@ -181,19 +181,19 @@ export class SlotRoles {
     return heard >= acksForQuorum
   }
 
-  /** A node came, went or fell silent. */
+  /** Called when a node joins, leaves or becomes unreachable. */
   onNews(nowMs: number): void {
     this.#newsMs = nowMs
     this.isInFlux = true
   }
 
-  /** A request has waited in vain: no further request waits until the next news. */
+  /** Called when a request times out waiting for a primary. Later requests fail fast until the next topology change. */
   onGivenUp(): void {
     this.#newsMs = Number.NEGATIVE_INFINITY
     this.isInFlux = false
   }
 
-  /** This process was paused. Read what peers sent meanwhile before any of them counts as silent. */
+  /** After a process stall, delays the next check so that pending input is read before any peer is considered silent. */
   onPause(nowMs: number): void {
     this.#lookedMs = nowMs + READING_MS
   }
@@ -226,7 +226,7 @@ export class SlotRoles {
     )
   }
 
-  /** A slot that this node is still recovering, or -1. Cheap enough for each request. */
+  /** A slot that this node is still recovering, or -1. Cheap enough to call per request. */
   get recoveringSlot(): number {
     if (this.#recoveringFrom === SLOT_COUNT) return -1
     if (this.roles[this.#recoveringFrom] === RECOVERING) return this.#recoveringFrom
@@ -244,14 +244,14 @@ export class SlotRoles {
     this.counters.recoveries++
   }
 
-  /** The slots must all be different. */
+  /** The slots must be distinct. */
   noteEachRecovered(slots: readonly number[]): void {
     const areAlike = slots.length === SLOT_COUNT && isUniform(this.roles) && isUniform(this.primaries)
     for (const slot of areAlike ? [0] : slots) this.noteRecovered(slot)
     if (areAlike) this.roles.fill(this.roles[0]!)
   }
 
-  /** This node was away: its slots may have had another primary meanwhile. */
+  /** Recovers all replicated slots, which may have had another primary while this node was disconnected or stalled. */
   recoverAll(): void {
     this.#recoverWhere((slot) => this.peersOf(slot).length > 0)
   }
@@ -261,7 +261,7 @@ export class SlotRoles {
     if (this.roles[slot] === SERVING) this.demoteEach([slot])
   }
 
-  /** The same for many slots at once. */
+  /** Bulk version of `demote`. */
   demoteEach(slots: readonly number[]): void {
     const isServing = (slot: number): boolean => this.roles[slot] === SERVING
     const served = (this.isTogether && slots.some(isServing) ? [...this.roles.keys()] : slots).filter(
@@ -292,12 +292,12 @@ export class SlotRoles {
     return this.lists.of(slot)
   }
 
-  /** The slot's other owners; empty if there are none or this node is no owner. Adjacent slots share one array. */
+  /** The slot's other owners. Empty if there are none or this node is not an owner. Adjacent slots share one array. */
   peersOf(slot: number): readonly string[] {
     return this.groups[this.groupOf[slot]!]?.peerIds ?? NOBODY_ELSE
   }
 
-  /** Place of a member among the slot's owners, or -1. */
+  /** The member's position among the slot's owners, or -1. */
   rankOf(slot: number, id: string): number {
     const { members, copies, owners } = this.table
     for (let rank = 0; rank < copies; rank++) {
@@ -308,8 +308,8 @@ export class SlotRoles {
   }
 
   /**
-   * May this sender's effects on the slot be applied? Not while an owner ranked before it is believed able to be
-   * primary: so two primaries can never both gather a quorum.
+   * Whether this sender's effects on the slot may be applied. False while a higher-ranked owner is considered able to
+   * be primary, so two primaries can never both reach a quorum.
    */
   acceptsFrom(slot: number, senderId: string): boolean {
     const { members, copies, owners } = this.table
@@ -340,7 +340,7 @@ export class SlotRoles {
       const group = known.get(name)
       if (group !== undefined) return group
       known.set(name, groups.length)
-      // All ring owners count, the dead ones too: a minority can never be a quorum.
+      // Dead owners count too, so a minority can never form a quorum.
       return groups.push({ peerIds, acksForQuorum: Math.floor((peerIds.length + 1) / 2) }) - 1
     })
     this.lists.forEachRange((start, end, list) => {

@@ -16,13 +16,13 @@ import { SERVING, type SlotRoles } from '../ownership/slot-roles.ts'
 
 export interface OrphanedWritesParts {
   readonly roles: SlotRoles
-  /** The time on the clock of `isRepairedSince`. */
+  /** Current time on the clock used by `isRepairedSince`. */
   timeMs(): number
   /** Has any client written to this mesh? */
   isWritten(): boolean
-  /** Is a member out of reach, or was one removed that may return with its data? */
+  /** Whether a member is unreachable, or a removed member may still return with its data. */
   isAnyMissing(): boolean
-  /** Has the slot been found or made equal with every other owner since then? */
+  /** Whether the slot has been verified or repaired against every other owner since `ms`. */
   isRepairedSince(slot: number, ms: number): boolean
 }
 
@@ -39,7 +39,7 @@ export class OrphanedWrites {
     this.#parts = parts
   }
 
-  /** This node has begun to serve slots under a new term. */
+  /** Called when this node starts serving slots under a new term. */
   onRecovered(): void {
     const { isAnyMissing, isWritten, timeMs } = this.#parts
     // The missing node may be the only one that knows of the first write.

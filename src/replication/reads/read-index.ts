@@ -1,19 +1,20 @@
 /**
- * Read index [Machine]: decides when the reply of a command without effects may leave. The command runs at the primary
- * at once, and its reply tells the state of a key. The reply is right when three things hold (Raft 6.4, ReadIndex):
+ * Implements ReadIndex (Raft 6.4) for commands that produce no effects. The primary runs such a command immediately,
+ * but holds the reply until three conditions are met:
  *
- *   held    a quorum of the slot's owners holds every effect that the primary had sent before
- *   voted   after the command ran, a quorum of the owners has confirmed this node as primary of the slot under this term
- *   own     the primary wrote under this term what the command saw; if not, it first gives it a new version (Raft 5.4.2)
+ * 1. A quorum of the slot's owners has every effect that the primary sent earlier.
+ * 2. After the command ran, a quorum of owners voted that this node is still the slot's primary in this term.
+ * 3. The state that the command saw was written in this term. If not, the primary first gives it a new version (Raft
+ *    5.4.2).
  *
- *   commands -> end of the event-loop round -> { u16 slot | u32 term }* to each owner -> refused slots -> replies leave
+ *   commands -> end of loop iteration -> { u16 slot | u32 term }* to each owner -> refused slots -> replies are sent
  *
- * Two kinds of replies need no request (`joinWithoutRound`), because their votes come anyway. A coordinator that is an owner votes
- * with the request that it forwards. And while all slots are together, the owners that confirm a write vote for what the same
- * request has read.
+ * Two kinds of replies get their votes implicitly and need no request (`joinWithoutRound`). A coordinator that is an
+ * owner votes by forwarding the request. In single-primary mode, owners that acknowledge a write also vote for that
+ * request's reads.
  *
- * No bytes per key are sent. One request to the same owners is under way at a time; commands that run meanwhile share
- * the next one. Votes count for the owners and the term at the moment the command ran, never for later ones.
+ * No per-key data is sent. Each owner group has one request in flight at a time, and commands that run meanwhile share
+ * the next one. Votes are counted against the owners and term at the time the command ran, never later ones.
  */
 
 import { assertionFailed } from '../../assertion.ts'
@@ -45,16 +46,16 @@ export interface ReadIndexParts extends VoteParts {
   readonly readRepair: Pick<ReadRepair, 'compare'>
   /** An owner has promised the slot under this term. */
   noteTerm(slot: number, term: number): void
-  /** Checks a possibly deleted key (zombie-check.ts). `done` follows, not within the call. */
+  /** Checks a possibly deleted key (zombie-check.ts). Calls `done` asynchronously. */
   resolvePossiblyDeleted(key: KeyName, done: (isAlive: boolean) => void): void
 }
 
 export interface ReadIndexLimits {
   /** A reply that no quorum has confirmed after this long is refused. */
   confirmMs: number
-  /** How long an owner may take to reply before it is asked again. */
+  /** Timeout before a vote request is retried. */
   requestMs: number
-  /** Waiting replies, counted once for each of their slots; more are refused at once. */
+  /** Limit on waiting replies, counted once per slot. Further ones are refused immediately. */
   waitingMax: number
 }
 
@@ -66,7 +67,7 @@ interface Reading {
   readonly wantsAll: boolean
   readonly sinceMs: number
   readonly barriers: Barrier[]
-  /** Owners that have replied without a vote for this node. */
+  /** Number of owners that replied without voting for this node. */
   refusals: number
 }
 
@@ -76,7 +77,7 @@ interface Round {
   readonly wantsAll: boolean
   readonly readings: readonly Reading[]
   readonly sinceMs: number
-  /** Owners that are asked only if the others are not enough. */
+  /** Owners that are queried only if the others do not provide enough votes. */
   spare: readonly string[]
   answers: number
   failures: number
@@ -85,7 +86,7 @@ interface Round {
 
 type Readings = Map<Group, Map<number, Reading>>
 
-/** Spare owners are asked when the others have not replied for this long. */
+/** Backup owners are queried if the others have not replied within this time. */
 const SPARE_MS = 50
 /** Bytes of each refused slot in a reply. */
 const REFUSED_BYTES = 6
@@ -97,22 +98,22 @@ export class ReadIndex {
   waiting = 0
   readonly #parts: ReadIndexParts
   readonly #keyState: KeyState
-  /** Slots that the last commands have read, until their reply joins. */
+  /** Slots read since the last `join`. */
   readonly #slots: number[] = []
   #late: { name: KeyName; slot: number }[] = []
   #wantsAll = false
-  /** Slots of the next request, for replies that require a quorum, and for those that require all owners. */
+  /** Reads for the next round: those that require a quorum, and those that require all owners. */
   readonly #next: Readings = new Map()
   readonly #nextOfAll: Readings = new Map()
-  /** The request that the next one to the same owners waits for. */
+  /** The in-flight round of each owner group. The group's next round waits for it. */
   readonly #inFlight = new Map<Group, Round>()
-  /** The owner that replied last is likely to reply soon again. */
+  /** The most recent responder is queried first, since it is likely to respond quickly again. */
   #quickest = ''
-  /** Requests with an outstanding owner or a waiting reply. */
+  /** Rounds that still have an outstanding request or a waiting reply. */
   readonly #rounds = new Set<Round>()
-  /** Readings with too few votes: asked again at the next tick. */
+  /** Reads that got too few votes, to be retried on the next tick. */
   #toRetry: Reading[] = []
-  /** By slot: the newest version in a batch that no quorum will confirm. */
+  /** By slot: the newest version in a batch that will never commit. */
   readonly #unconfirmed = new Map<number, number>()
   /** By owner: the newest flush mark it was sent. */
   readonly #marksSent = new Map<string, number>()
@@ -134,7 +135,7 @@ export class ReadIndex {
     return this.#parts.orphans.mayExist
   }
 
-  /** A command has read this key and left it unchanged. `isWrite`: the command is a write nevertheless. */
+  /** Records that a command read this key without changing it. `isWrite` is set for a write command that was a no-op. */
   note(
     database: number,
     key: Buffer,
@@ -154,11 +155,11 @@ export class ReadIndex {
     const hadTouched = batches.hasTouched
     // Only the primary has a term to write under.
     if (roles.roles[slot] === SERVING) this.#makeOwn(database, key, start, end, slot, isWrite)
-    // The client has written nothing: its reply waits for votes, and the request for them covers this batch.
+    // The client wrote nothing. Its reply waits for the vote round, which already covers this batch.
     if (!hadTouched) batches.forgetTouched()
   }
 
-  /** The barrier's reply depends on what the commands noted since the last reply have read. */
+  /** Makes the barrier wait for votes on all reads recorded since the last reply. */
   join(barrier: Barrier): void {
     const { space } = this.#parts
     for (const slot of this.#slots) this.#add(slot, space.terms[slot]!, barrier, this.#wantsAll)
@@ -168,9 +169,9 @@ export class ReadIndex {
   }
 
   /**
-   * True: the votes on the noted reads come without a request, and the batches that a quorum must hold are touched. `voterId`: the
-   * coordinator, if it had promised the request's slot to this node when it had the request. Any later primary needs a promise of
-   * that node or of this one, so it had confirmed nothing by then.
+   * Returns true if the recorded reads get their votes implicitly, and then makes the reply depend on the uncommitted
+   * batches. `voterId` is the coordinator, if it had promised the slot to this node when it received the request. Any
+   * later primary needs a promise from that node or this one, so it cannot have committed anything by then.
    */
   joinWithoutRound(isWrite: boolean, voterId: string | undefined): boolean {
     const { batches, claims, roles, space } = this.#parts
@@ -190,7 +191,7 @@ export class ReadIndex {
     return true
   }
 
-  /** A flush leaves no effects: an owner that missed it learns of it from marks in a request for votes. */
+  /** A flush produces no effects, so an owner that missed it learns of it from the flush marks in a vote request. */
   #lacksMarks(peerId: string): boolean {
     const mark = this.#latestMark
     return mark !== 0 && mark > (this.#marksSent.get(peerId) ?? 0)
@@ -210,7 +211,7 @@ export class ReadIndex {
     if (this.#late.length > 0) this.#late = []
   }
 
-  /** Called at the end of a round of the event loop, after the effects of that round have left. */
+  /** Called at the end of an event loop iteration, after its effects have been sent. */
   flush(): void {
     if (this.#next.size + this.#nextOfAll.size === 0) return
     for (const [group, readings] of this.#next) {
@@ -222,7 +223,7 @@ export class ReadIndex {
     if (this.#nextOfAll.size > 0) this.#nextOfAll.clear()
   }
 
-  /** Is this node still the primary of these slots? */
+  /** Checks with a quorum that this node is still the primary of these slots. */
   confirm(slots: readonly number[], done: (isConfirmed: boolean) => void): void {
     const barrier = new Barrier(false, { onConfirmed: () => done(true), onUnconfirmed: () => done(false) })
     for (const slot of slots) this.#add(slot, this.#parts.space.terms[slot]!, barrier, false)
@@ -230,7 +231,7 @@ export class ReadIndex {
     this.#parts.wake()
   }
 
-  /** The barrier waits for all replies that wait now. */
+  /** Makes the barrier wait for all currently waiting replies. */
   joinWaiting(barrier: Barrier): void {
     const gathered = [...this.#next.values(), ...this.#nextOfAll.values()].flatMap((bySlot) => [
       ...bySlot.values(),
@@ -257,7 +258,7 @@ export class ReadIndex {
     this.#parts.wake()
   }
 
-  /** No quorum will confirm these effects of ours: what they wrote is written again before any client reads it. */
+  /** Called for local effects that will never commit. Their keys are rewritten before any client reads them. */
   onLost(bytes: Buffer, length: number): void {
     const effects = new EffectReader(bytes, length)
     const { ahead } = this.#parts.space
@@ -326,7 +327,7 @@ export class ReadIndex {
     let bySlot = next.get(reading.group)
     if (bySlot === undefined) next.set(reading.group, (bySlot = new Map()))
     const other = bySlot.get(reading.slot)
-    // The lower of two terms is over, and replies that depend on it are refused.
+    // The lower of two terms has ended, so replies that depend on it are refused.
     if (other !== undefined && other.term > reading.term) return this.#refuse(reading)
     bySlot.set(reading.slot, reading)
     if (other === undefined) return
@@ -407,7 +408,7 @@ export class ReadIndex {
     )
   }
 
-  /** Notes for which slots an owner does not vote for this node. False: the reply is malformed. */
+  /** Records the slots for which an owner refused to vote. Returns false if the reply is malformed. */
   #read({ readings }: Round, { bytes, end, start }: Answer): boolean {
     if ((end - start) % REFUSED_BYTES !== 0) return false
     const input = new ByteReader(bytes, start, end)
@@ -437,7 +438,7 @@ export class ReadIndex {
     }
     const isOver = readings.every(({ barriers }) => barriers.length === 0)
     if (isOver) this.#rounds.delete(round)
-    // The next request waits neither for a reply that is not needed nor for an owner that was never asked.
+    // The next round does not wait for unneeded replies or for owners that were never queried.
     const isNextDue = isOver || answers >= needed || unheard === 0
     if (this.#inFlight.get(group) !== round || !isNextDue) return
     this.#inFlight.delete(group)
@@ -470,8 +471,8 @@ interface VoteParts extends MeshContext, Pick<OwnerContext, 'admitEffects'> {
 }
 
 /**
- * An owner's reply when a node asks whether it is still the primary of some slots: the slots for which the owner
- * does not vote, each with the term promised there.
+ * Binds the handler for vote requests. The reply lists the slots for which this owner refuses to confirm the requester
+ * as primary, each with its promised term.
  */
 function bindVotes({ admitEffects, claims, clock, handlers, replica, roles, space }: VoteParts): void {
   const onFlush = (database: number, version: number) => replica.onFlush(database, version, clock.wallMs())
@@ -485,7 +486,7 @@ function bindVotes({ admitEffects, claims, clock, handlers, replica, roles, spac
       const term = input.u32()
       if (slot >= SLOT_COUNT || index >= SLOT_COUNT) input.isBroken = true
       if (input.isBroken) break
-      // A vote is a promise, so an owner votes only if it knows what it has promised before.
+      // A vote is a promise, so an owner votes only after recovering its earlier promises.
       if (roles.owns(slot) && claims.isInformed(slot) && admitEffects(slot, from.peer.id, term)) continue
       refused.u16(index)
       refused.u32(claims.termOf(slot))

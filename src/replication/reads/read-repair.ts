@@ -1,6 +1,7 @@
 /**
- * Read repair [Machine]: after a read at ALL the primary compares the keys with every owner, and sends its entries, or
- * removals, to owners that have older ones. The reply does not wait for this: the primary knows all that was confirmed.
+ * Implements read repair. After a read at consistency ALL, the primary compares the keys with every owner and sends its
+ * entries or tombstones to those that are behind. The reply does not wait for this, because the primary already has
+ * every committed write.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { KeyState } from '../../store/key-state.ts'
@@ -10,10 +11,13 @@ import { STANDS_AS_ENTRY, STANDS_UNKNOWN } from '../owner-queries/owner-replies.
 import type { KeyName } from '../peer-port.ts'
 
 export class ReadRepair {
-  /** Keys being compared; more are left to the next read and to anti-entropy. With `isOn` false, all are. */
+  /**
+   * Keys beyond `keysMax` concurrent comparisons, or all keys if `isOn` is false, are left to a later read or to
+   * anti-entropy.
+   */
   limits = { isOn: true, keysMax: 4096 }
   readonly counters = { compared: 0, repaired: 0, dropped: 0 }
-  /** Keys being compared. */
+  /** Number of keys being compared. */
   count = 0
   readonly #parts: OwnerParts
   readonly #keyState: KeyState
@@ -35,7 +39,7 @@ export class ReadRepair {
     this.#next.push({ ...name, peerIds })
   }
 
-  /** Called at the end of a round of the event loop: one request to each owner. */
+  /** Sends one request per owner at the end of an event loop iteration. */
   flush(): void {
     if (this.#next.length === 0) return
     const keys = this.#next
@@ -54,7 +58,7 @@ export class ReadRepair {
     })
   }
 
-  /** Is this node's version newer than the owner's? An owner that does not know a removed key has missed nothing. */
+  /** Whether the local version is newer than the owner's. An owner with no entry for a deleted key needs no repair. */
   #isNewer({ database, key }: KeyName, here: number, version: number, term: number): boolean {
     const own = this.#keyState
     own.look(database, key, 0, key.length)

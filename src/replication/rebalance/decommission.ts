@@ -1,29 +1,29 @@
 /**
- * Decommission [Machine]: a node leaves the mesh without losing data. It gives up its slots at once, but stays reachable
- * until their new owners have everything it holds. Only then, or when its time is up, is it removed from the mesh.
+ * Removes this node from the mesh without losing data. The node gives up its slots immediately, but stays reachable
+ * until their new owners have all its data or the timeout expires.
  *
  *   staying -> handing over -> gone
  */
 import type { Clock } from '../../scheduling/clock.ts'
 
 export interface DecommissionPorts extends Pick<Clock, 'monotonicMs'> {
-  /** Gives up all slots; the node stays reachable until `go`. */
+  /** Gives up all slots. The node stays reachable until `exit`. */
   leave(): void
   go(): void
-  /** Does the placement, as this node knows it, still list this node as an owner? */
+  /** Whether the local view of the placement still lists this node as an owner. */
   isOwner(): boolean
-  /** Slots whose new owners may lack something that is here. */
+  /** Number of slots whose new owners may still lack data held here. */
   pendingCount(): number
 }
 
-/** The last work that needs the other nodes. It calls `go` when it is done. */
+/** Final work that needs the other nodes. Must call `exit` when done. */
 type BeforeGo = (go: () => void) => void
 
 const atOnce: BeforeGo = (go) => go()
 
 export class Decommission {
   state: 'staying' | 'handing-over' | 'gone' = 'staying'
-  /** Slots that were not handed over when the time was up. */
+  /** Number of slots not handed over before the timeout. */
   abandonedCount = 0
   readonly #ports: DecommissionPorts
   #deadlineMs = 0
@@ -33,12 +33,12 @@ export class Decommission {
     this.#ports = ports
   }
 
-  /** Undefined while the node is staying. */
+  /** Time until the deadline, or undefined if decommissioning has not started. */
   get leftMs(): number | undefined {
     return this.state === 'staying' ? undefined : Math.max(0, this.#deadlineMs - this.#ports.monotonicMs())
   }
 
-  /** A later call replaces only `beforeGo`. */
+  /** Repeated calls only replace `beforeExit`. */
   begin(timeoutMs: number, beforeGo = this.#beforeGo): void {
     this.#beforeGo = beforeGo
     if (this.state !== 'staying') return

@@ -1,7 +1,7 @@
 /**
- * Import room [Machine]: whether a node has memory left for copies of more slots. At its ceiling it stops fetching, so a node
- * that is too small for its share stays not ready, instead of being killed again and again. It says so before it fetches, by what
- * the slots take at other owners. That is an estimate, so only the ceiling stops the import.
+ * Decides whether this node has enough memory to import more slots. Imports stop at the memory ceiling, so a node too
+ * small for its share stays unready instead of being repeatedly OOM-killed. A warning is logged in advance, based on
+ * slot sizes at other owners. Since that is only an estimate, it does not stop the import.
  */
 import type { Log } from '../../log/log.ts'
 import { CEILING_SHARE, type Eviction } from '../../store/eviction/eviction.ts'
@@ -27,7 +27,7 @@ export class ImportRoom {
     this.#parts = parts
   }
 
-  /** By about how much `maxmemory` is too small for all slots of this node. 0: they fit, or are all here. */
+  /** Estimated `maxmemory` shortfall for this node's slots. 0 if they fit or have all been imported. */
   get missingBytes(): number {
     const { completeSlots, eviction, space } = this.#parts
     const { missing, ownedCount } = completeSlots
@@ -39,19 +39,19 @@ export class ImportRoom {
     return Math.ceil((space.usedBytes() * ownedCount) / Math.max(1, ownedCount - missing)) - maxmemoryBytes
   }
 
-  /** `meanSlotBytes`: of another owner; 0 if it does not know. */
+  /** Records another owner's mean slot size, which is 0 if unknown. */
   expect(meanSlotBytes: number): void {
     if (meanSlotBytes > 0) this.#meanSlotBytes = meanSlotBytes
     this.#warn()
   }
 
-  /** False: nothing more may be fetched. */
+  /** Returns false if nothing more may be fetched. */
   admit(): boolean {
     this.#warn()
     return !this.#parts.eviction.isOverCeiling()
   }
 
-  /** Once all slots are here, the next shortage is news. */
+  /** Re-arms the warning once all slots have been imported. */
   onTick(): void {
     if (this.#parts.completeSlots.missing > 0) return
     this.#hasWarned = false

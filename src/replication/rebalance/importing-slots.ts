@@ -1,15 +1,15 @@
 /**
- * Importing slots [Machine]: slots on their way to this node: which slot is wanted from which owner, in which order, how many
- * at a time and how fast. The caller names an owner that has the slot, and is told once whether the slot has arrived.
+ * Schedules slot imports: their order, concurrency and rate. The caller specifies a slot and an owner that has it, and
+ * gets one callback with the result. The method depends on the local copy:
  *
- *   wanted -> nothing, or next to nothing, is here: streamed, many in a row  -> done | failed
- *          -> the latest writes may be missing: those are streamed           -> done | failed
- *          -> nearly all is here: versions compared, differences pulled      -> done | failed
- *          -> too much may be here: removed entries dropped                  -> done | failed
+ *   empty or nearly empty        stream the slot, many slots per stream
+ *   may lack the latest writes   stream only those writes
+ *   nearly complete              compare versions and pull the differences
+ *   may hold deleted entries     check the entries and drop the deleted ones
  *
- * Slots that requests wait for come first: they have streams of their own, and no stream pauses while it brings one. Then come
- * slots of which this node is the primary, then its replicas. Streams give way to the clients of the node they come from. The
- * caller tries a failed slot again.
+ * Slots that block client requests come first: they have dedicated streams, and no stream pauses while carrying one.
+ * Next are slots for which this node is primary, then those it replicates. Streams yield to the source node's clients.
+ * The caller retries failed slots.
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
@@ -27,47 +27,47 @@ export interface ImportPorts extends Pick<Clock, 'monotonicMs' | 'after'> {
 }
 
 export interface ImportLimits {
-  /** Streams at the same time; each has one frame on its way to this node. */
+  /** Maximum concurrent streams. Each has one frame in flight. */
   streamsMax: number
   /** Additional streams, for slots that requests wait for. */
   hotStreamsMax: number
   slotsPerStream: number
-  /** Slots being compared at the same time: each has at most one page, or its entries, on the way. */
+  /** Maximum concurrent slot comparisons. Each has at most one page, or its entries, in flight. */
   comparisonsMax: number
-  /** A slot with more keys than this is compared, even if the caller says that it is new here. */
+  /** A slot with more local keys than this is compared instead of streamed, even if `isNew` is set. */
   streamedKeysMax: number
-  /** False: only slots that requests wait for are fetched. */
+  /** If false, only slots that block client requests are fetched. */
   isOn: boolean
-  /** Do streams give way to clients? */
+  /** Whether streams yield to the source node's clients. */
   isYielding: boolean
 }
 
-/** One slot that is wanted from one owner. */
+/** A request to import one slot from one owner. */
 export interface Wanted {
   readonly slot: number
   readonly peerId: string
-  /** This node is becoming the primary of the slot: requests are about to wait. */
+  /** This node is becoming the slot's primary, so client requests will soon block on it. */
   readonly isClaim: boolean
-  /** Hardly anything of the slot is here. */
+  /** The local copy is empty or nearly empty. */
   readonly isNew: boolean
-  /** Above 0: only entries and removals with a higher version are wanted. */
+  /** If positive, only entries and removals with a higher version are fetched. */
   readonly afterVersion?: number
-  /** Nothing is fetched: the entries here are checked against the purge mark of that owner. */
+  /** Fetch nothing, and check the local entries against that owner's purge mark instead. */
   readonly isCheck?: boolean
-  /** One more copy, without which the slot can be served: it fails while this node has no memory for it. */
+  /** The slot can be served without this copy, so the import fails if this node is out of memory. */
   readonly needsRoom?: boolean
-  /** False: the caller does not need the slot any more. */
+  /** Returns false if the caller no longer needs the slot. */
   isNeeded(): boolean
   readonly done: (isDone: boolean) => void
 }
 
-/** The slots wanted from one owner. */
+/** The imports queued for one source owner. */
 interface Lane {
   readonly peerId: string
   /** By slot. */
   readonly streamed: Map<number, Wanted>
   readonly compared: Map<number, Wanted>
-  /** Streams under way. */
+  /** Number of active streams. */
   streams: number
   readonly pace: Pacing
 }
@@ -89,15 +89,15 @@ export class ImportingSlots {
     isYielding: true,
   }
   readonly throttle = new Throttle()
-  /** Requests wait for all wanted slots: none is throttled, and none gives way to clients. */
+  /** Set when client requests are blocked on all queued slots. Disables throttling and yielding. */
   isUrgent = false
-  /** Total time that streams have paused for the sake of clients. */
+  /** Total time that streams have paused to yield to clients. */
   yieldedMs = 0
   readonly counters = { succeeded: 0, failed: 0, dropped: 0 }
   readonly #parts: ExchangeParts
   readonly #ports: ImportPorts
   readonly #lanes = new Map<string, Lane>()
-  /** Streams that wait for the throttle, and those that give way to clients. */
+  /** Streams waiting for the throttle, and streams yielding to clients. */
   readonly #throttled = new Set<SlotStream>()
   readonly #yielding = new Set<SlotStream>()
   #streams = 0
@@ -112,17 +112,16 @@ export class ImportingSlots {
     this.#ports = ports
   }
 
-  /** Slots that wait for their turn. */
   get queuedCount(): number {
     return this.#queued
   }
 
-  /** By about how much `maxmemory` is too small for the slots of this node. 0: they fit, or are all here. */
+  /** Estimated `maxmemory` shortfall for this node's slots. 0 if they fit or have all been imported. */
   get missingBytes(): number {
     return this.#ports.room?.missingBytes ?? 0
   }
 
-  /** Another owner has told how much memory a slot takes there. */
+  /** Records the mean slot size reported by another owner. */
   expect(meanSlotBytes: number): void {
     this.#ports.room?.expect(meanSlotBytes)
   }
@@ -137,8 +136,8 @@ export class ImportingSlots {
   }
 
   /**
-   * `done` follows exactly once, not within the call. False also if the slot was not needed any more, or was wanted anew,
-   * before its turn.
+   * Queues an import. `done` is called exactly once, asynchronously. It also receives false if the import becomes
+   * unnecessary or is replaced by a newer one before it starts.
    */
   want(wanted: Wanted): void {
     const lane = this.#laneOf(wanted.peerId)
@@ -153,8 +152,8 @@ export class ImportingSlots {
   }
 
   /**
-   * Begins as much as the limits allow; call it after a series of `want`. A `done` callback may call it again: that call
-   * takes effect after this round, not within it.
+   * Starts as many imports as the limits allow. Call it after a series of `enqueue` calls. A reentrant call from a
+   * `done` callback is deferred until the current pass ends.
    */
   pump(): void {
     this.#isPumpDue = true
@@ -203,7 +202,10 @@ export class ImportingSlots {
     wanted.done(false)
   }
 
-  /** Takes a slot out of its queue. Undefined: it is not needed any more, has no room, or a newer request has replaced this one. */
+  /**
+   * Dequeues an import. Returns undefined if it is no longer needed, does not fit in memory, or has been replaced by a
+   * newer one.
+   */
   #take(queue: Map<number, Wanted>, wanted: Wanted): Wanted | undefined {
     if (queue.get(wanted.slot) !== wanted) return undefined
     queue.delete(wanted.slot)
@@ -237,7 +239,7 @@ export class ImportingSlots {
     if (batch.length > 0) this.#stream(lane, batch, true)
   }
 
-  /** Spreads the streams over all owners: each of them has clients to serve as well. */
+  /** Balances streams across the source owners, since each also has clients to serve. */
   #beginStreams(): void {
     while (this.#streams < this.limits.streamsMax) {
       let idlest: Lane | undefined
@@ -250,7 +252,7 @@ export class ImportingSlots {
     }
   }
 
-  /** Slots of which this node is the primary come before its replicas. */
+  /** Picks the next batch, preferring slots for which this node is primary. */
   #nextOf(streamed: ReadonlyMap<number, Wanted>): Wanted[] {
     const { slotsPerStream } = this.limits
     const batch: Wanted[] = []
@@ -299,7 +301,7 @@ export class ImportingSlots {
       assertionFailed('A slot stream must complete only once.', { isHot })
   }
 
-  /** True: the stream sends its next request now. False: it pauses, and goes on by itself. */
+  /** Returns true if the stream may send its next request now. Otherwise pauses it and schedules its resumption. */
   #admitRequest(stream: SlotStream, timing: StreamTiming): boolean {
     const { restMs } = timing
     timing.restMs = 0
@@ -315,7 +317,7 @@ export class ImportingSlots {
   }
 
   #beginComparisons({ compared }: Lane): void {
-    // An iterator passes over all places of deleted entries, so begin many at once.
+    // A new Map iterator has to skip all deleted entries, so start comparisons in bulk.
     if (this.isUrgent && 4 * this.#comparisons > 3 * this.#comparisonsMax) return
     for (const wanted of compared.values()) {
       if (this.#comparisons >= this.#comparisonsMax) return
@@ -350,34 +352,36 @@ function resume(paused: Set<SlotStream>, stream: SlotStream): void {
   if (paused.delete(stream)) stream.goOn()
 }
 
-// Limits how fast slots are imported. `Pacing` gives way to the clients of the source node, and `Throttle` keeps to the rate that
-// the operator allows (`rebalance-rate`).
+// Import rate control. `Pacing` yields to the source node's clients, and `Throttle` enforces `rebalance-rate`.
 
 /** A reply should take at most this much longer than the fastest recent reply. */
 const TARGET_DELAY_MS = 2
-/** Bytes beyond this belong to a long value: their time on a slow network says nothing about clients, and is left out. */
+/** Bytes beyond this come from a large value. Their transfer time does not indicate client load, so it is subtracted. */
 const TIMED_BYTES_MAX = 2 ** 20
 /** The longest pause, however long replies take. */
 const PAUSE_MS_MAX = 1000
-/** The least share of its time that a stream is at work. */
+/** Minimum duty cycle of a stream. */
 const SHARE_MIN = 1 / 32
-/** How far one reply moves the share, up or down. */
+/** Maximum relative change of the duty cycle per reply. */
 const GAIN = 1 / 4
-/** Weight of one reply in the mean: a single reply may have met a garbage collection. */
+/** Weight of one reply in the moving average, which smooths out garbage collection pauses. */
 const WEIGHT = 1 / 4
-/** Each slower reply raises the shortest time by this share of the difference, because a network path may become longer. */
+/**
+ * Each slower reply raises the baseline latency by this fraction of the difference, because the network path may get
+ * longer.
+ */
 const SHORTEST_DRIFT = 1 / 256
-/** Bytes that `Throttle` lets through at once after a pause: as many as the rate allows in this time. */
+/** Burst size of `Throttle`, expressed as time at the configured rate. */
 const BURST_MS = 100
 
 /**
- * Decides how long a slot stream pauses between two requests while its source node serves clients. If the replies to the stream
- * become slower, the replies to those clients do too. So a stream gives way like a background transfer (LEDBAT, RFC 6817): it
- * keeps the delay beyond the fastest recent reply near a target. A stream never stops completely, so every migration ends. If
- * the source node serves no clients, the stream does not pause.
+ * Computes how long a slot stream pauses between requests while its source node is serving clients. Rising stream
+ * latency implies rising client latency, so the stream backs off like a background transfer (LEDBAT, RFC 6817), keeping
+ * the delay above the fastest recent reply near a target. A stream never stops completely, so every migration finishes.
+ * It does not pause if the source has no clients.
  */
 export class Pacing {
-  /** The share of its time that a stream is at work. */
+  /** Duty cycle: the fraction of time that the stream is active. */
   share = 1
   #shortestMs = Number.POSITIVE_INFINITY
   #meanMs = 0
@@ -396,8 +400,8 @@ export class Pacing {
 }
 
 /**
- * A token bucket. The size of a transfer is known only when it is here. So transfers under way may overdraw the balance, and no
- * new one begins before it is back at zero. Idle time adds to the balance for a moment only.
+ * A token bucket. A transfer's size is known only on arrival, so in-flight transfers may overdraw the balance, and no
+ * new one starts until it is back at zero. Idle credit is capped by BURST_MS.
  */
 class Throttle {
   /** 0: no limit. */
@@ -407,7 +411,7 @@ class Throttle {
   #balance = 0
   #lastMs = Number.NEGATIVE_INFINITY
 
-  /** Adds what the time since the last call has earned. True: a transfer may begin. */
+  /** Adds the tokens accrued since the last call. Returns true if a transfer may start. */
   earn(nowMs: number): boolean {
     if (this.bytesPerSecond === 0) return true
     const burstBytes = (this.bytesPerSecond * BURST_MS) / 1000

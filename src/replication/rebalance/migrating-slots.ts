@@ -1,13 +1,14 @@
 /**
- * Migrating slots [Machine]: slots this node has lost but still holds. It drops its copy only when the new owners have all of
- * it. It sends them a digest query, pushes what an owner lacks, and then frees the memory in small steps.
+ * Hands off slots that this node no longer owns but still has data for. The local copy is dropped only once the new
+ * owners have all of it: the node sends them a digest query, pushes whatever they lack, and then frees the memory
+ * incrementally.
  *
- *   lost -> queried -> every owner has a complete copy with all that is here -> dropping -> gone
- *    ^        |  an owner lacks something: the slot is pushed to it
- *    +-- rest +  an owner has an incomplete copy, or does not reply
+ *   lost -> queried -> every owner has a complete copy that covers the local data -> dropping -> gone
+ *    ^          |  an owner lacks data: the slot is pushed to it
+ *    +- backoff +  an owner has an incomplete copy, or does not reply
  *
- * An unreachable owner is not waited for if a quorum has everything: then the data is as safe as any confirmed write. Until a
- * slot is dropped, this node's replies still count for owners that recover the slot (past-owners.ts).
+ * An unreachable owner is skipped if a quorum has everything, since the data is then as safe as any committed write.
+ * Until a slot is dropped, this node's replies still count toward other owners' recovery of it (past-owners.ts).
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -21,42 +22,48 @@ import { SlotPush } from './slot-push.ts'
 
 export interface MigrationLimits {
   queriesMax: number
-  /** The same while this node leaves the mesh with few keys: its process cannot end before the replies. */
+  /**
+   * Replaces `queriesMax` while this node is leaving the mesh with few keys, because shutdown is blocked on the
+   * replies.
+   */
   queriesLeavingMax: number
   slotsPerQuery: number
-  /** While this node serves clients, it has one query of so many slots under way: the new owners have requests to serve. */
+  /**
+   * Slots per query while serving clients. Only one query is in flight then, because the new owners are also serving
+   * requests.
+   */
   queriedBesideClientsMax: number
   pushesMax: number
-  /** The same while this node serves clients: no request waits for these pushes. */
+  /** Replaces `pushesMax` while serving clients. No request is blocked on these pushes. */
   pushesBesideClientsMax: number
-  /** Pause before the owners of a slot are queried again; it doubles. */
+  /** Bounds of the exponential backoff before a slot's owners are queried again. */
   backoffMsMin: number
   backoffMsMax: number
-  /** The same while an owner of the slot is still catching up: until then it can seldom report a complete copy. */
+  /** Maximum delay while an owner of the slot is still catching up, and so is unlikely to report a complete copy. */
   newcomerMs: number
-  /** Interval of the search for slots that are not owned but hold something all the same, such as an entry that came late. */
+  /** Interval between sweeps for unowned slots that still hold data, such as an entry that arrived late. */
   sweepMs: number
-  /** Time to free memory in one step: requests wait meanwhile. */
+  /** Time budget for one step of freeing memory, which blocks requests. */
   dropBudgetUs: number
   /** Pause between two such steps. */
   dropPauseMs: number
 }
 
-/** The digest query about one slot, and its result. */
+/** The handoff state of one slot, from its latest digest query. */
 interface Question {
   /** This node's digest of the slot when the query was sent. */
   readonly own: SlotSummary
   readonly agreed: Set<string>
-  /** Owners that lack something: the slot is pushed to one after the other. */
+  /** Owners that lack data. The slot is pushed to each in turn. */
   readonly behind: string[]
 }
 
-/** Of the pause: more would exceed the longest pause. */
+/** Cap on the backoff exponent. More doublings would exceed the maximum backoff. */
 const DOUBLINGS_MAX = 16
-/** No new owner is faster. */
+/** Upper bound on a new owner's import rate. */
 const FETCHED_KEYS_PER_MS = 1000
 const DROP_STEP_KEYS = 64
-/** A slot with at most so many keys is dropped in one step, which is cheaper than key by key: a tenth of a millisecond. */
+/** Slots up to this size are dropped in one step (about 0.1 ms), which is cheaper than key by key. */
 const DROP_WHOLE_KEYS_MAX = 256
 
 export class MigratingSlots {
@@ -80,27 +87,36 @@ export class MigratingSlots {
     dropped: 0,
     keysDropped: 0,
   }
-  /** A node that has loaded its disk and waits to be admitted will own most of these slots again. */
+  /**
+   * Suspends migration while true: a node that has loaded its disk and awaits admission will regain most of these
+   * slots.
+   */
   isJoining: () => boolean = () => false
   readonly #parts: OwnerParts
   readonly #wasComplete = new Uint8Array(SLOT_COUNT)
   readonly #neededPastOwners = new Uint8Array(SLOT_COUNT)
-  /** READY: some owner lacks something that can be pushed to it. */
+  /** Here the READY phase means that the slot has to be pushed to some owner. */
   readonly #pending = new PendingSlots()
-  /** When each slot's pause began. */
+  /** When each slot's backoff began. */
   readonly #restedMs = new Float64Array(SLOT_COUNT)
-  /** By slot, from the digest query until the next pause. */
+  /** By slot. Kept from the digest query until the next backoff. */
   readonly #questions = new Map<number, Question>()
   /** Slots whose owners have everything, with this node's digest at that time. */
   readonly #dropping = new Map<number, SlotSummary>()
   #dropped = -1
   #isDropDue = false
-  /** This node owns no slot any more, so it is leaving: hurry. */
+  /** This node owns no slots, so it is leaving and should migrate as fast as possible. */
   #isLeaving = false
-  /** The new owners need at least this long. More queries meanwhile would only delay the claims for which requests wait. */
+  /**
+   * Minimum time the new owners need to import. Querying sooner would only delay the claims that requests are blocked
+   * on.
+   */
   #fetchMs = 0
   #queriesUnderWay = 0
-  /** Most slots of the last query were not ready at their owners, and the next ones will hardly be. */
+  /**
+   * Queries pause when most slots in the last one were not ready at their owners, since the next slots are unlikely to
+   * be.
+   */
   #pausedUntilMs = 0
   #pushesUnderWay = 0
   #sweptMs = Number.NEGATIVE_INFINITY
@@ -111,7 +127,7 @@ export class MigratingSlots {
     this.#parts = parts
   }
 
-  /** Slots whose new owners may lack something that this node holds. */
+  /** Number of slots whose new owners may lack data held here. */
   get pendingCount(): number {
     return this.#pending.count
   }
@@ -130,12 +146,15 @@ export class MigratingSlots {
     return this.#neededPastOwners[slot] === 1
   }
 
-  /** The slot's content, if any, is still to be handed over or dropped. */
+  /** Whether the slot still has to be handed off or dropped. */
   holds(slot: number): boolean {
     return this.#pending.has(slot) || (this.#dropping.size > 0 && this.#dropping.has(slot))
   }
 
-  /** Owners have changed. Call this before slot recovery hears of it: that forgets which of the lost slots were complete. */
+  /**
+   * Handles an ownership change. Must run before slot recovery is notified, which clears the record of which lost slots
+   * were complete.
+   */
   onOwners(): void {
     const { completeSlots, past, roles } = this.#parts
     const { ownsAll } = roles
@@ -160,8 +179,8 @@ export class MigratingSlots {
   }
 
   /**
-   * The mesh has gone on without this node: other nodes may know more of what was confirmed before the last change of
-   * owners.
+   * Called when the mesh has continued without this node. Other nodes may have writes from before the last ownership
+   * change that this one lacks.
    */
   onOut(): void {
     this.#neededPastOwners.fill(1)
@@ -209,11 +228,14 @@ export class MigratingSlots {
     // The slot has no owner at the moment: there is no node to hand it to, and this node may own it again.
     if (this.#parts.roles.ownersOf(slot).length === 0) return
     this.#pending.begin(slot, false, '', 0)
-    // A new owner has nothing yet: query it after a pause.
+    // A new owner has no data yet, so delay the first query.
     this.#restFor(slot, Math.max(this.#pauseMs(0), CLAIMS_FIRST_MS))
   }
 
-  /** `onOwners` in one step, if this node has lost complete copies of all slots at once. A primary does so while all requests wait. */
+  /**
+   * Fast path of `onOwners` for losing complete copies of all slots at once. When that happens to a primary, all
+   * requests are blocked.
+   */
   #addAll(): boolean {
     const { completeSlots, past, roles, selfId } = this.#parts
     const hadAll = completeSlots.ownedCount === SLOT_COUNT && completeSlots.missing === 0
@@ -316,15 +338,15 @@ export class MigratingSlots {
     // An owner with an incomplete copy is still fetching the slot.
     if (this.#pending.queries[slot] !== query || !answer.isCompleteOwner(place)) return
     const { agreed, behind, own } = this.#questions.get(slot)!
-    // A push brings an owner neither this node's tail, with the committed writes under it, nor its purge mark: only the
-    // recovery of that owner does.
+    // A push transfers neither this node's tail (and the committed writes beneath it) nor its purge mark. The owner
+    // gets those only through its own recovery.
     if ((answer.flags[place]! & NEEDS_PAST) !== 0) {
       const { exchange, replica } = this.#parts
       if ((replica.tails?.stateOf(slot) ?? 0) % 2 === 1) return
       const hasMark = (exchange.space.tombstones?.purgeMarks.versions[slot] ?? 0) > 0
       if (hasMark && !answer.hasSameEntries(place, own)) return
     }
-    // The tombstone of an expired key counts: the owner may have the value before it.
+    // Tombstones of expired keys count, because the owner may still have an older value.
     if (own.isEmpty || answer.isEqual(place, own)) agreed.add(answer.peerId)
     else behind.push(answer.peerId)
   }
@@ -332,10 +354,11 @@ export class MigratingSlots {
   #onDigests(query: DigestQuery, slot: number): void {
     const { phases, queries } = this.#pending
     if (queries[slot] !== query || phases[slot] !== QUERIED) return
-    // No owner has replied: most likely they have not heard of the change of owners yet, and will in a moment.
+    // No owner replied, most likely because the ownership change has not reached them yet. Retry soon.
     if (this.#isLeaving && query.answers.length === 0) return this.#restFor(slot, this.limits.backoffMsMin)
     const question = this.#questions.get(slot)!
-    // Push only when all reachable owners have complete copies: nothing is dropped before, and by then more may differ.
+    // Push only once all reachable owners have complete copies. Nothing can be dropped earlier, and more may differ by
+    // then.
     const isBehind = question.behind.length > 0 && this.#haveAllSaid(slot, question)
     if (isBehind) this.#pending.turnTo(slot, READY)
     else this.#conclude(slot, question)
@@ -407,7 +430,7 @@ export class MigratingSlots {
     this.counters.dropped++
   }
 
-  /** Drops a few entries of the slot. False: the slot is empty. */
+  /** Drops a batch of the slot's entries. Returns false once the slot is empty. */
   #dropSome(slot: number): boolean {
     const { space } = this.#parts.exchange
     const refs = this.#refs

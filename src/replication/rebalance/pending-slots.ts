@@ -1,10 +1,10 @@
 /**
- * Pending slots [Data]: the slots that are recovering or migrating, and the phase of each. Each fact is a column: a node that
- * starts has thousands of pending slots at once, and allocates no object for any of them.
+ * Per-slot state for slots that are recovering or migrating. Stored as a struct of arrays, so that a starting node with
+ * thousands of pending slots allocates no per-slot objects.
  *
- *   RESTING -> DUE -> QUERIED -> READY -> EXCHANGING -> (READY | gone)
+ *   DELAYED -> DUE -> QUERIED -> READY -> EXCHANGING -> (READY | removed)
  *
- * A slot that begins anew forgets its digest query, so replies that still come for it are ignored.
+ * Restarting a slot detaches it from its digest query, so late replies are ignored.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -15,14 +15,14 @@ export const RESTING = 1
 export const DUE = 2
 export const QUERIED = 3
 export const READY = 4
-/** A slot pull, or push, is under way. */
+/** A slot pull or push is in flight. */
 export const EXCHANGING = 5
-/** Recovered, but it waits for the other slots of a joint claim. */
+/** Recovered, but waiting for the other slots of a joint (all-slot) claim. */
 export const FINISHED = 6
 
-/** Attempts with a short pause only: other nodes hear of a change of owners a moment later. */
+/** The first retries use the minimum backoff, because other nodes usually learn of an ownership change moments later. */
 const EARLY_ATTEMPTS = 5
-/** Attempts are counted up to here: by then the pause is at its maximum. */
+/** The attempt counter saturates here, by which point the backoff is at its maximum. */
 const ATTEMPTS_COUNTED = 24
 
 export class PendingSlots {
@@ -31,32 +31,31 @@ export class PendingSlots {
   /** Term of the claim, or 0. */
   readonly terms = new Uint32Array(SLOT_COUNT)
   readonly attempts = new Uint8Array(SLOT_COUNT)
-  /** The old primary, to which this owner had promised the slot: it knows its own unconfirmed writes best. */
+  /** The old primary to which this owner had promised the slot. It is the best source for its own uncommitted writes. */
   readonly holders: string[] = []
   readonly queries: (DigestQuery | null)[] = []
-  /** Place of the slot in its digest query. */
+  /** Index of the slot in its digest query. */
   readonly places = new Uint16Array(SLOT_COUNT)
   /** Pulls and pushes since the digest query was sent. */
   readonly exchanges = new Uint8Array(SLOT_COUNT)
-  /** By slot: the number of its latest pull or push. */
+  /** Sequence number of each slot's latest pull or push. */
   readonly #latestExchange = new Uint32Array(SLOT_COUNT)
   #lastExchange = 0
-  /** The number of the change of owners that the digest query is based on. */
+  /** Sequence number of the ownership change that the digest query is based on. */
   readonly changes = new Uint32Array(SLOT_COUNT)
   /** How many slots are in each phase. */
   readonly counts = new Uint16Array(FINISHED + 1).fill(SLOT_COUNT, 0, 1)
-  /** By phase: no slot before this one is in it, so that repeated searches need not begin at slot 0. */
+  /** Lower bound on the first slot in each phase, so that repeated searches need not start at slot 0. */
   readonly #floors = new Uint16Array(FINISHED + 1)
   readonly #dueMs = new Float64Array(SLOT_COUNT)
   #nextDueMs = Number.POSITIVE_INFINITY
-  /** All slots are in the state of slot 0: none has changed its phase since `copyFirst`. */
+  /** Whether all slots still have the state of slot 0, because none has changed phase since `copyFirst`. */
   areAlike = false
 
   get count(): number {
     return SLOT_COUNT - this.counts[NOT_PENDING]!
   }
 
-  /** All pending slots. */
   get slots(): number[] {
     const slots: number[] = []
     for (let slot = 0; slot < SLOT_COUNT; slot++) if (this.phases[slot] !== NOT_PENDING) slots.push(slot)
@@ -67,7 +66,7 @@ export class PendingSlots {
   next(phase: number, from: number): number {
     if (this.counts[phase] === 0) return -1
     const floor = this.#floors[phase]!
-    // Mostly the slot at `from` is in the phase.
+    // Fast path: the slot at `from` usually matches.
     const isNext = this.phases[from] === phase
     const found = isNext ? from : this.phases.indexOf(phase, Math.max(from, floor))
     if (from <= floor && found >= 0) this.#floors[phase] = found
@@ -78,7 +77,7 @@ export class PendingSlots {
     return this.phases[slot] !== NOT_PENDING
   }
 
-  /** Starts the slot anew and forgets its progress. */
+  /** Starts or restarts the slot, discarding any progress. */
   begin(slot: number, isClaim: boolean, holder: string, change: number): void {
     if (this.holders.length === 0) this.#allocate()
     this.drop(slot)
@@ -90,7 +89,7 @@ export class PendingSlots {
     this.turnTo(slot, DUE)
   }
 
-  /** Gives all slots the state of slot 0. If they are queried, the place of each is its number. */
+  /** Copies the state of slot 0 to all slots. In the QUERIED phase, each slot's query index is its slot number. */
   copyFirst(): void {
     const { attempts, changes, exchanges, holders, isClaim, phases, places, queries, terms } = this
     for (const column of [attempts, changes, exchanges, isClaim, phases, terms, this.#dueMs])
@@ -103,7 +102,7 @@ export class PendingSlots {
     this.areAlike = true
   }
 
-  /** These two columns lie in the heap, and a node that is alone never needs them. */
+  /** Allocated lazily, because these two arrays live on the JS heap and a standalone node never needs them. */
   #allocate(): void {
     this.holders.length = this.queries.length = SLOT_COUNT
     this.holders.fill('')
@@ -134,7 +133,8 @@ export class PendingSlots {
   }
 
   /**
-   * A pull or push begins. The slot may begin anew before it has ended: the result tells whether the slot still waits for it.
+   * Starts a pull or push. The slot may be restarted in the meantime, so the returned function reports whether it is
+   * still waiting for this one.
    */
   exchange(slot: number): () => boolean {
     if (this.phases[slot] !== READY) assertionFailed('A pull or push requires enough replies.', { slot })
@@ -145,7 +145,7 @@ export class PendingSlots {
     return () => this.#latestExchange[slot] === number && this.phases[slot] === EXCHANGING
   }
 
-  /** Pauses the slot after a failure; the pause doubles after the first few failures. */
+  /** Delays the slot after a failure, with exponential backoff after the first few. */
   backOff(slot: number, nowMs: number, leastMs: number, mostMs: number): void {
     const doublings = Math.max(0, this.attempts[slot]! - EARLY_ATTEMPTS)
     if (this.attempts[slot]! < ATTEMPTS_COUNTED) this.attempts[slot]!++
@@ -161,7 +161,7 @@ export class PendingSlots {
     if (dueMs < this.#nextDueMs) this.#nextDueMs = dueMs
   }
 
-  /** `mustWait`: true keeps a slot resting until the next tick. */
+  /** Slots for which `mustWait` returns true stay delayed until the next tick. */
   onTick(nowMs: number, mustWait?: (slot: number) => boolean): void {
     if (nowMs < this.#nextDueMs) return
     this.#nextDueMs = Number.POSITIVE_INFINITY

@@ -1,6 +1,6 @@
 /**
- * Rebalance progress [Machine]: the slot ranges this node has gained since its owners last changed, the nodes they come from,
- * how many of their slots are here, and how fast the rest is coming. It counts what importing, recovery and migration do.
+ * Reports rebalancing progress: the slot ranges this node has gained, their source nodes, how many slots have arrived,
+ * and the transfer rate. It only observes import, recovery and migration.
  */
 import type { Plan, PlanRange } from '../../placement/plan.ts'
 import type { Span } from '../../tracing/spans.ts'
@@ -23,18 +23,18 @@ export interface RebalanceProgress {
   readonly rangesPlanned: number
   readonly rangesMoving: number
   readonly rangesDone: number
-  /** Slots whose primary changed, here or elsewhere, with the last change of owners. */
+  /** Number of slots, mesh-wide, that changed primary in the last ownership change. */
   readonly primariesChanged: number
   readonly keys: number
   readonly bytes: number
   readonly keysPerSecond: number
   readonly bytesPerSecond: number
   readonly elapsedMs: number
-  /** Time until all slots are here, at the rate so far. 0: nothing is left; -1: there is no rate yet. */
+  /** Estimated time remaining at the average rate so far. 0 if done, -1 if there is no rate yet. */
   readonly etaMs: number
 }
 
-/** Rates are measured over about this time. */
+/** Sampling interval for rates. */
 const RATE_MS = 2000
 
 export class Rebalance {
@@ -47,7 +47,7 @@ export class Rebalance {
   #endMs = 0
   #keysAtStart = 0
   #bytesAtStart = 0
-  // State at the last measurement of the rates.
+  // State at the last rate sample.
   #lookedMs = 0
   #keysSeen = 0
   #bytesSeen = 0
@@ -65,7 +65,7 @@ export class Rebalance {
       if (gained.includes(selfId)) this.counters.placesGained += end - start + 1
       if (lost.includes(selfId)) this.counters.placesLost += end - start + 1
     }
-    // Slots from an earlier change are still on their way, unless this node has lost them again.
+    // Slots from an earlier change are still being imported, unless this node has lost them again.
     const isOver = (slot: number): boolean => completeSlots.isComplete(slot) || isTaken(plan, slot, selfId)
     const kept = this.#gains.flatMap((range) => remainders(range, isOver))
     const gained = plan.ranges.filter((range) => range.gained.includes(selfId))
@@ -150,7 +150,7 @@ export class Rebalance {
     }
   }
 
-  /** Stops at the first slot that is not here yet: this runs with every tick. */
+  /** Runs on every tick, so it stops at the first incomplete slot. */
   #hasAllSlots(): boolean {
     const { completeSlots } = this.#parts
     return this.#gains.every(({ end, start }) => completeSlots.areComplete(start, end))
@@ -163,7 +163,7 @@ function countWhole(first: number, last: number, completeSlots: CompleteSlots): 
   return count
 }
 
-/** The parts of the range that are not over yet. */
+/** Returns the subranges that are still outstanding. */
 function remainders(range: PlanRange, isOver: (slot: number) => boolean): PlanRange[] {
   const left: PlanRange[] = []
   for (let slot = range.start; slot <= range.end; slot++) {

@@ -1,7 +1,7 @@
 /**
- * Slot check [Machine]: drops the entries of one slot that another owner knows to be removed, though it has purged their
- * tombstones (store/purge-marks.ts). A pull cannot do that: the other owner has nothing left to send. So this node lists its
- * entries page by page, and the other owner names those that it does not know and that its mark covers.
+ * Drops the entries of one slot that another owner has deleted and whose tombstones it has purged
+ * (store/purge-marks.ts). A pull cannot do this, because the other owner has nothing left to send. Instead, this node
+ * lists its entries page by page, and the other owner returns those that it lacks and that its purge mark covers.
  */
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
@@ -40,7 +40,7 @@ export class SlotCheck {
     peers.request(this.#peerId, verbs.removed, [], page.bytes, deadlineMs(), onEnd, 0, page.length)
   }
 
-  /** False: the list is malformed. */
+  /** Returns false if the list is malformed. */
   #drop(bytes: Buffer): boolean {
     const { space, wallMs } = this.#parts
     const keyState = new KeyState(space)

@@ -1,10 +1,11 @@
 /**
- * Slot pull [Machine]: brings one slot up to date with the copy of one other owner. It reads that owner's versions page by
- * page, and after each page the entries and removals that are newer there. One request is under way at a time.
+ * Brings one slot up to date from another owner's copy. Reads that owner's versions page by page, and after each page
+ * fetches the newer entries and removals. One request is in flight at a time.
  *
- *   versions(cursor) -> what is newer? -> read(keys) until all are here -> next page
+ *   versions(cursor) -> select newer keys -> read(keys) until all have arrived -> next page
  *
- * Changes at the other owner arrive as effects meanwhile. Each page begins where the last one ended, whatever has changed.
+ * Concurrent writes arrive as effects. They do not invalidate the cursor: each page starts where the previous one
+ * ended.
  */
 import { ByteReader } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
@@ -25,7 +26,7 @@ export class SlotPull {
   readonly #keyState: KeyState
   #cursor = 0
 
-  /** `hasRoom`: false ends the pull as failed. */
+  /** The pull fails if `hasCapacity` returns false. */
   constructor(
     parts: ExchangeParts,
     peerId: string,

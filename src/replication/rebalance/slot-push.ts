@@ -1,6 +1,6 @@
 /**
- * Slot push [Machine]: the counterpart of a slot pull. It offers the versions of one slot to another owner page by page, and
- * sends the entries and removals that are news there. One request is under way at a time.
+ * The counterpart of a slot pull: offers one slot's versions to another owner page by page, and sends the entries and
+ * removals that it lacks. One request is in flight at a time.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -15,7 +15,7 @@ import type { TransferResult, Transfers } from '../writes/transfers.ts'
 export class SlotPush {
   readonly slot: number
   readonly peerId: string
-  /** Keys the peer could not take. */
+  /** Number of keys that the peer refused. */
   refused = 0
   readonly #parts: ExchangeParts
   readonly #transfers: Transfers
@@ -64,7 +64,7 @@ export class SlotPush {
     this.#transfers.send(this.peerId, keys, (result) => this.#onSent(result, keys.length))
   }
 
-  /** The keys that the peer wants, by their numbers in the page, in rising order. */
+  /** Resolves the ascending page indexes requested by the peer to keys. Returns undefined if they are malformed. */
   #chosen(numbers: ByteReader): KeyName[] | undefined {
     const keys: KeyName[] = []
     const list = new VersionList(new ByteReader(this.#page.bytes, 0, this.#page.length))
@@ -89,11 +89,11 @@ export class SlotPush {
 }
 
 interface PushLimits {
-  /** Pushes under way. */
+  /** Maximum concurrent background pushes. */
   pushesMax: number
-  /** The same for pushes that a caller waits for (`bring`). */
+  /** Maximum concurrent pushes started by `pushAwaited`. */
   bringsMax: number
-  /** Pushes that wait. More are dropped: the next comparison (anti-entropy/) finds those slots again. */
+  /** Maximum queued pushes. Further ones are dropped, and anti-entropy finds those slots later. */
   queuedMax: number
 }
 
@@ -107,27 +107,25 @@ interface AwaitedPush extends Push {
 }
 
 /**
- * Pushes slots to owners whose copies lack something, as slot recovery has found.
- *
- *   offer(peer, slot)        -> queue in the background -> slot push
- *   bring(peer, slot, done)  -> a short queue of its own: a caller waits for it
+ * Pushes slots to owners that slot recovery found to be behind. `offer` queues a background push. `pushAwaited` uses a
+ * separate, short queue for callers that wait for the result.
  */
 export class PushQueue {
   limits: PushLimits = { pushesMax: 8, bringsMax: 32, queuedMax: 65_536 }
   readonly counters = { pushes: 0, pushesFailed: 0, pushesDropped: 0 }
-  /** All requests wait for the pushes of `bring`. */
+  /** Set when all client requests are blocked on the awaited pushes. */
   isUrgent = false
   readonly #exchange: ExchangeParts
   readonly #transfers: Transfers
   readonly #queue = new Map<string, Push>()
   readonly #awaited = new Set<AwaitedPush>()
-  /** The latest of them for each slot. */
+  /** The latest awaited push for each slot. */
   readonly #awaitedBySlot = new Map<number, AwaitedPush>()
   readonly #waitingSlots: () => Iterable<number>
   #underWay = 0
   #awaitedUnderWay = 0
 
-  /** `waitingSlots`: those that requests wait for. They are brought first. */
+  /** `waitingSlots` returns the slots that block client requests. They are pushed first. */
   constructor({ exchange, transfers }: OwnerParts, waitingSlots: () => Iterable<number> = () => []) {
     this.#waitingSlots = waitingSlots
     this.#exchange = exchange
@@ -142,7 +140,7 @@ export class PushQueue {
     return this.#underWay
   }
 
-  /** Queues a push of the slot, because the owner lacks something there. */
+  /** Queues a background push of the slot to an owner that is behind. */
   offer(peerId: string, slot: number): void {
     const name = `${slot} ${peerId}`
     if (this.#queue.has(name)) return
@@ -151,7 +149,7 @@ export class PushQueue {
     this.#pump()
   }
 
-  /** Pushes the slot past the queue, for a caller that waits for it. */
+  /** Pushes the slot, bypassing the background queue, and reports the result. */
   bring(peerId: string, slot: number, done: (isDone: boolean) => void): void {
     const push = { peerId, slot, done }
     this.#awaited.add(push)

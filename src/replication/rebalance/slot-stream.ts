@@ -1,7 +1,7 @@
 /**
- * Slot stream [Machine]: fetches many slots in a row from one other owner, when next to nothing of them is here. Frames carry
- * whole entries and removals; one request is under way at a time. Each slot is reported as soon as all of it is here, so that
- * requests for it wait no longer. After a failure, the remaining slots are reported as failed.
+ * Bulk-fetches a sequence of slots from one owner when the local copies are empty or nearly so. Frames carry full
+ * entries and removals, with one request in flight at a time. Each slot is reported as soon as it is complete, to
+ * unblock its client requests. After a failure, the remaining slots are reported as failed.
  */
 
 import { assertionFailed } from '../../assertion.ts'
@@ -16,9 +16,9 @@ import { REMOVALS } from '../owner-queries/owner-replies.ts'
 import { dropIfOversized, writeLiving, writeRemovalOf } from '../writes/entry-transfer.ts'
 
 export interface SlotStreamEvents {
-  /** The stream is about to request its next frame. False: it pauses, and `goOn` is called at the end of the pause. */
+  /** Called before each request. Returning false pauses the stream until `requestNext` is called. */
   admitRequest(): boolean
-  /** False: this node has no memory for another frame, and the stream fails. */
+  /** Returns false, failing the stream, if this node has no memory for another frame. */
   hasRoom(): boolean
   /** `isServing`: the node that sent the frame has clients to serve. */
   onFrame(bytes: number, isServing: boolean): void
@@ -51,7 +51,7 @@ export class SlotStream {
     this.#events = events
   }
 
-  /** Is one of these slots still to come? */
+  /** Whether any of these slots has yet to arrive on this stream. */
   bringsAny(slots: Iterable<number>): boolean {
     for (const slot of slots) if (this.#slots.includes(slot, this.#next)) return true
     return false
@@ -114,24 +114,24 @@ interface StreamSourceLimits {
   frameBytes: number
   /** Slots in one reply, empty ones included. */
   frameSlots: number
-  /** An entry longer than this is not sent: no frame could carry it. */
+  /** Larger entries do not fit in a frame and are not sent. */
   entryBytesMax: number
 }
 
 /** Keys taken from the index at a time. */
 const STEP_KEYS = 32
-/** For one reply: about a millisecond of work too. */
+/** Maximum keys skipped per reply, about a millisecond of work. */
 const SKIPPED_KEYS_MAX = 8192
 
 /**
- * Sends the full contents of many slots, frame by frame, to a node that has gained them: first the entries, then the removals,
- * with their versions and terms. Nothing is compared, because the receiver has next to nothing there. A receiver that has nearly
- * everything compares versions instead (slot-pull.ts).
+ * Streams the full contents of slots to a node that has gained them: first entries, then removals, with their versions
+ * and terms. Nothing is compared, because the receiver's copy is nearly empty. A receiver with a nearly complete copy
+ * compares versions instead (slot-pull.ts).
  *
- *   request  { u16 slot }*, from a cursor within the first; only what has a version above the one that it names
- *   reply    how many slots were sent to their end, the next cursor, whether this node has clients to serve as well
+ *   request  { u16 slot }*, a cursor into the first slot, and a version up to which keys are skipped
+ *   reply    the number of slots completed, the next cursor, and whether this node is serving clients
  *
- * The cursor is one of this node's own key hashes; above 2^32 it is among the removals. Changes behind the cursor reach the
+ * The cursor is one of this node's key hashes, offset by 2^32 for removals. Changes behind the cursor reach the
  * receiver as effects, because it is an owner of the slot.
  */
 export class SlotStreamSource {
@@ -140,7 +140,7 @@ export class SlotStreamSource {
   readonly #parts: OwnerParts
   readonly #out = new ByteWriter()
   readonly #refs: number[] = []
-  /** Of the request that is being answered: the version that it names, and the keys left out so far. */
+  /** State of the current request: its version threshold and the number of keys skipped so far. */
   #afterVersion = 0
   #skippedCount = 0
 
@@ -180,7 +180,7 @@ export class SlotStreamSource {
     return version <= this.#afterVersion
   }
 
-  /** Writes until the frame is full or the slot ends. Returns the cursor to go on from; 0: the slot has ended. */
+  /** Writes until the frame is full or the slot ends. Returns the next cursor, or 0 at the end of the slot. */
   #write(slot: number, from: number): number {
     let cursor = from
     while (this.#hasRoom) {
@@ -195,7 +195,7 @@ export class SlotStreamSource {
     const refs = this.#refs
     refs.length = 0
     let next = index.walk(slot, cursor, STEP_KEYS, refs)
-    // First read the version of all entries: their cells lie far apart, and so the cache misses overlap.
+    // Read all versions first so that the cache misses on the scattered cells overlap.
     for (let at = 0; at < refs.length; at++) if (this.#skips(entries.versionOf(refs[at]!))) refs[at] = 0
     for (let at = 0; at < refs.length; at++) {
       if (refs[at] !== 0) this.#writeEntry(slot, refs[at]!)

@@ -1,16 +1,16 @@
 /**
- * Leadership transfer [Machine]: slots change their primary without an error for any client (Raft thesis, 3.10). Before a new
- * primary claims slots, it asks the nodes that may still serve them to yield:
+ * Implements leadership transfer (Raft thesis, 3.10), so that slots change primary without client errors. Before
+ * claiming slots, the new primary asks any node that may still be serving them to yield:
  *
  *   new primary                  old primary
- *   yield -------------------->  stops serving the slots for which the new primary has the better rank
- *                                waits until a quorum has confirmed the writes it has begun
+ *   yield -------------------->  stops serving the slots in which the new primary ranks higher
+ *                                waits until its in-flight writes are committed
  *   claims the slots  <--------  done
  *
- * Without this, owners would promise the slots to the new primary while effects and votes of the old primary are on their
- * way, and then reject them. Their clients would get -TIMEOUT. So the claim waits for an old primary that is busy or stands still
- * for a moment: when it goes on, it runs the requests in its sockets before it learns of the change. The claim alone deposes it
- * (claims.ts) only if it falls silent, or after YIELD_MS.
+ * Without this, owners would promise the slots to the new primary and then reject the old primary's in-flight effects
+ * and vote requests, and its clients would get -TIMEOUT. The claim therefore also waits for an old primary that is busy
+ * or briefly stalled, since on resuming it runs the requests buffered in its sockets before learning of the change. It
+ * is deposed without yielding (claims.ts) only if it becomes unreachable, or after YIELD_MS.
  */
 
 import { assertionFailed } from '../../assertion.ts'
@@ -32,25 +32,29 @@ export interface TransferOfLeadershipParts extends OwnerContext {
   onTakenOver(slots: readonly number[]): void
 }
 
-/** So long a recovery waits for nodes other than the old primary, and for a node to hear of the change of owners. */
+/** How long recovery waits for nodes other than the old primary, and for a node to learn of the ownership change. */
 export const TAKE_OVER_MS = 500
-/** Time the old primary has to finish while no node is busy. Its writes have failed by then (batches.ts). */
+/**
+ * Time the old primary has to drain, not counting periods when a node is busy. Its writes have timed out by then
+ * (batches.ts).
+ */
 const YIELD_MS = 2000
-/** Pause before a node is asked again that has not heard of the change of owners yet. */
+/** Delay before retrying a node that has not seen the ownership change yet. */
 const AGAIN_MS = 20
 
 export class LeadershipTransfer {
   readonly #parts: TransferOfLeadershipParts
   /** Slots to be taken over, by the list of nodes that may still serve them. */
   readonly #slots = new Map<readonly string[], number[]>()
-  /** Nodes with a yield request under way, each with its callbacks. */
+  /** Callbacks waiting on each node's in-flight yield request. */
   readonly #pending = new Map<string, (() => void)[]>()
 
   constructor(parts: TransferOfLeadershipParts) {
     this.#parts = parts
     parts.handlers.bind('yield', (from, { correlation, fields }) => {
       const { id } = from.peer
-      // The sender reports itself ready before gossip does: two nodes that become ready at once do not both claim a slot.
+      // The sender reports its readiness ahead of gossip, so two nodes that become ready simultaneously do not both
+      // claim a slot.
       if (fields[1] === true) this.#parts.onReady(id)
       if (fields[0] !== this.#parts.fingerprint()) return from.fail(correlation, 'placement differs')
       if (fields[1] === true) this.#yieldTo(id)
@@ -59,7 +63,7 @@ export class LeadershipTransfer {
     })
   }
 
-  /** This node is about to query the owners of slots that `servers`, perhaps with this node among them, may still serve. */
+  /** Queues a takeover of slots [start, end), which `servers` (possibly including this node) may still be serving. */
   takeOver(start: number, end: number, servers: readonly string[]): void {
     let slots = this.#slots.get(servers)
     if (slots === undefined) {
@@ -69,12 +73,15 @@ export class LeadershipTransfer {
     for (let slot = start; slot < end; slot++) slots.push(slot)
   }
 
-  /** Is the reply of this old primary still awaited? Empty: the old primary is unknown, and may be any node. */
+  /**
+   * Whether this old primary's reply is outstanding. An empty `id` means that the old primary is unknown, and matches
+   * any node.
+   */
   isYielding(id: string): boolean {
     return id === '' ? this.#pending.size > 0 : this.#pending.has(id)
   }
 
-  /** At the end of a round of the event loop: asks each of those nodes once. */
+  /** Sends one yield request per node at the end of an event loop iteration. */
   flush(): void {
     if (this.#slots.size === 0) return
     const placement = this.#parts.fingerprint()
@@ -85,7 +92,7 @@ export class LeadershipTransfer {
       let left = Math.max(1, ids.length)
       const onDone = (): void => {
         if (--left < 0) assertionFailed('Each old primary yields once.')
-        // After another change of owners, the recovery of these slots has begun anew.
+        // If ownership has changed again, recovery of these slots has already restarted.
         if (left === 0 && placement === this.#parts.fingerprint()) this.#parts.onTakenOver(slots)
       }
       if (ids.length === 0) onDone()
@@ -105,14 +112,14 @@ export class LeadershipTransfer {
     })
   }
 
-  /** `leftMs`: for so long a node that refuses is asked again. */
+  /** Retries for up to `remainingMs` if the node refuses. */
   #request(id: string, leftMs: number, done: () => void): void {
     const again = (): void => this.#request(id, leftMs - AGAIN_MS, done)
     const { clock, fingerprint, peers, roles, selfId } = this.#parts
     const fields = [fingerprint(), roles.mayBePrimary(selfId)]
     peers.request(id, verbs.yield, fields, nothing, YIELD_MS, (outcome) => {
       const hasRefused = outcome.kind === 'failed' && outcome.reason === 'refused'
-      // A node that is not ready is no primary, whichever placement it knows: do not ask it again.
+      // A node that is not ready cannot be primary under any placement, so do not retry it.
       if (hasRefused && leftMs > AGAIN_MS && roles.mayBePrimary(id)) clock.after(AGAIN_MS, again)
       else done()
     })
@@ -129,7 +136,7 @@ export class LeadershipTransfer {
     if (slots.length > 0) this.#parts.onOutclaimed(slots)
   }
 
-  /** Calls `done` once every write and read that this primary has begun is confirmed or has failed. */
+  /** Calls `done` once all of this primary's in-flight writes and reads have completed or failed. */
   #finish(done: () => void): void {
     const { batches, readIndex } = this.#parts
     const barrier = new Barrier(false, { onConfirmed: done, onUnconfirmed: done })

@@ -1,20 +1,22 @@
 /**
- * Recovery quorum [Rule, with the memory of one decision]: which nodes are queried about a recovering slot, and whether
- * their replies are enough to know every confirmed write. That takes two answers:
+ * Decides which nodes to query about a recovering slot, and whether their replies cover every committed write. There
+ * are two conditions:
  *
- *   1. Writes from before the last change of owners: enough past owners have replied (past-owners.ts), or a complete owner
- *      reports that it has already heard from them.
- *   2. Writes since then. A confirmed write is on a quorum of today's owners. So each of these is enough:
- *      - a quorum of today's owners with complete copies
- *      - all of today's owners, complete or not: no node is left that could know more
- *      - a quorum of today's owners, complete or not, if no node has restarted since the change, and a majority of the
- *        owners before it has complete copies
+ * Writes from before the last ownership change are covered if enough past owners have replied (past-owners.ts), or an
+ * owner with a complete copy reports that it has already recovered from them.
  *
- * The old primary and former owners are waited for all the same while they may reply, but not for ever: the writes they have
- * run and no quorum has confirmed are then confirmed here instead of left open.
+ * Later writes are stored on a quorum of the current owners, so any of these is sufficient:
+ * - a quorum of current owners with complete copies
+ * - all current owners, complete or not, since no other node can have more data
+ * - a quorum of current owners, complete or not, if no node has restarted since the change and a majority of the
+ *   previous owners have complete copies
  *
- * A node that has lost its last peer knows every write, but it waits too: for another node, or for the operator's `forget`.
- * Otherwise two absences in a row would let it confirm writes with one copy, and one restart would lose them.
+ * Recovery also waits a bounded time for the old primary and former owners while they are reachable, so that their
+ * uncommitted writes get committed instead of being left with an unknown outcome.
+ *
+ * A node that has lost its last peer has every write, but still waits for another node or for the operator's `forget`.
+ * Otherwise two successive node losses would let it acknowledge writes with a single copy, which one restart would
+ * lose.
  */
 import type { DigestQuery } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
@@ -26,19 +28,19 @@ import type { PendingSlots } from '../rebalance/pending-slots.ts'
 
 export interface RecoveryQuorumParts extends Pick<OwnerContext, 'selfId' | 'roles' | 'past' | 'mayAnswer'> {
   readonly pending: PendingSlots
-  /** Is the node admitted, or on its way out in good order? */
+  /** Whether the node is an admitted member or is leaving gracefully. */
   readonly isMember: (id: string) => boolean
   readonly isComplete: (slot: number) => boolean
 }
 
-/** Adjacent slots mostly have the same owners, now and before: then the same nodes are queried. */
+/** Cached query targets. Adjacent slots usually have the same current and past owners. */
 interface Queried {
   readonly owners: readonly string[]
   readonly past: readonly string[]
   readonly joined: readonly string[]
 }
 
-/** Everything that a decision on a slot was based on. */
+/** A cached decision for one slot, with all of its inputs. */
 interface Decision {
   readonly slot: number
   readonly query: DigestQuery
@@ -52,7 +54,7 @@ interface Decision {
 export class RecoveryQuorum {
   readonly #parts: RecoveryQuorumParts
   readonly #self: readonly string[]
-  /** The list made last, and the lists it was made from. */
+  /** The most recently merged list, with its inputs. */
   #queried: Queried | null = null
   #decision: Decision | null = null
 
@@ -61,15 +63,15 @@ export class RecoveryQuorum {
     this.#self = [parts.selfId]
   }
 
-  /** Owners, or this node's beliefs about who is alive, may have changed. */
+  /** Clears the caches, because ownership or liveness may have changed. */
   forget(): void {
     this.#queried = null
     this.#decision = null
   }
 
   /**
-   * The nodes to query: the other owners of today, and past owners that may reply. Of several earlier sets of owners, the
-   * latest only, or `all`. Adjacent slots with the same nodes share one array.
+   * Returns the nodes to query: the other current owners and the reachable past owners. Unless `all` is set, only the
+   * latest set of past owners is included. Adjacent slots with the same nodes share one array.
    */
   of(slot: number, all = true): readonly string[] {
     const owners = this.#parts.roles.peersOf(slot)
@@ -96,11 +98,11 @@ export class RecoveryQuorum {
   }
 
   /**
-   * May a queried slot go on with the replies it has so far? `attemptsMax`: after so many attempts, silent former owners are
-   * no longer waited for.
+   * Whether a queried slot has enough replies to proceed. After `attemptsMax` attempts, it stops waiting for
+   * unresponsive former owners.
    *
-   * Adjacent slots mostly have the same owners, now and before, and the same replies. Then the decision on the last slot is
-   * reused: a node that starts queries thousands of slots at once.
+   * A starting node queries thousands of slots at once, and adjacent slots usually have the same owners and replies, so
+   * the previous decision is reused where possible.
    */
   mayGoOn(slot: number, attemptsMax: number): boolean {
     const { attempts, places, queries } = this.#parts.pending
@@ -126,11 +128,11 @@ export class RecoveryQuorum {
     return mayGoOn
   }
 
-  /** Do both slots have the same owners, now and before, so that the same replies are enough for both? */
+  /** Whether both slots have the same current and past owners, so that the same replies suffice for both. */
   #areAlike(slot: number, last: number): boolean {
     const { past, pending, roles } = this.#parts
     const { holders, isClaim, queries } = pending
-    // The last slot has recovered, or begun anew: the decision was about another query.
+    // The previous slot has recovered or restarted, so the cached decision belongs to another query.
     if (queries[last] !== queries[slot]) return false
     if (isClaim[slot] !== isClaim[last] || holders[slot] !== holders[last]) return false
     return roles.groupOf[slot] === roles.groupOf[last] && past.areAlike(slot, last)
@@ -145,7 +147,7 @@ export class RecoveryQuorum {
     return isClaim[slot] === 0 || !this.#isHolderAwaited(slot, holders[slot]!, query, place)
   }
 
-  /** Do the replies prove that every write is known that was confirmed before the last change of owners? */
+  /** Whether the replies cover every write committed before the last ownership change. */
   isPastKnown(slot: number, isComplete: boolean, query: DigestQuery | null, place: number): boolean {
     const { isMember, past, roles, selfId } = this.#parts
     if (!past.areNeeded(slot)) return true
@@ -162,12 +164,12 @@ export class RecoveryQuorum {
     return past.haveReplied(slot, replyOf, selfId)
   }
 
-  /** The same for the writes since. */
+  /** Whether the replies cover every write committed since the last ownership change. */
   #isPresentKnown(slot: number, isComplete: boolean, query: DigestQuery, place: number): boolean {
     const { acksForQuorum, peerIds } = this.#groupOf(slot)
     const owners = this.#repliesWith(slot, query, place, OWNED)
     if (owners >= peerIds.length) return true
-    // Without a complete copy here: so many that each quorum this node may have been part of includes one of them.
+    // Without a complete local copy, the complete peers must intersect every quorum that included this node.
     const needed = isComplete ? acksForQuorum : peerIds.length - acksForQuorum + 1
     if (this.#repliesWith(slot, query, place, OWNED | COMPLETE) >= Math.max(acksForQuorum, needed))
       return true
@@ -200,8 +202,9 @@ export class RecoveryQuorum {
   }
 
   /**
-   * The next owner to push this primary's entries to; undefined: a quorum has all of them. Some may be unconfirmed writes:
-   * clients will read them here, so they must survive this primary. Complete owners come first: they lack least.
+   * Returns the next owner to push this primary's entries to, or undefined if a quorum has them all. Some may be
+   * uncommitted writes, which clients are about to read and which must therefore outlive this primary. Complete owners
+   * are preferred because they lack the least.
    */
   firstBehind(
     slot: number,
@@ -229,18 +232,18 @@ export class RecoveryQuorum {
     return sameCount >= this.#groupOf(slot).acksForQuorum
   }
 
-  /** True if an owner that may reply has not replied. */
+  /** Whether a reachable owner has not replied yet. */
   isOwnerAwaited(slot: number, query: DigestQuery): boolean {
     return this.#parts.roles.peersOf(slot).some((id) => this.#parts.mayAnswer(id) && !query.hasHeard(id))
   }
 
-  /** The same for a former owner: perhaps it has not heard of the change of owners yet. */
+  /** Whether a reachable former owner has not replied yet. It may not have seen the ownership change. */
   #isFormerAwaited(slot: number, query: DigestQuery): boolean {
     const former = this.of(slot, false).slice(this.#parts.roles.peersOf(slot).length)
     return former.some((id) => !query.hasHeard(id))
   }
 
-  /** True if the old primary may still reply: it knows best which writes it has run. */
+  /** Whether the old primary may still reply. It is the best source for the writes it executed. */
   #isHolderAwaited(slot: number, holder: string, query: DigestQuery, place: number): boolean {
     if (query.isOver || query.hasReplied(place, holder)) return false
     return this.#parts.roles.peersOf(slot).includes(holder) && this.#parts.mayAnswer(holder)

@@ -1,55 +1,58 @@
 /**
- * Slot recovery [Machine]: a new primary learns all confirmed writes of a slot before it serves the slot.
+ * Implements slot recovery: a new primary obtains all committed writes of a slot before serving it.
  *
- * WHY. A write is confirmed as soon as a quorum of the slot's owners has it; the other owners may miss it. When the primary
- * dies, the next owner in rank order becomes the primary, and it may be an owner that missed the write. If it replied at once,
- * clients would read an old value after their write was acknowledged. So the slot is first "recovering", and its requests are
- * parked; they run as soon as the slot is "recovered".
+ * Problem: a write commits as soon as a quorum of the slot's owners has it, so the other owners may miss it. When the
+ * primary dies, the next owner in rank order takes over, and it may be one that missed the write. If it served
+ * immediately, clients could read a stale value after an acknowledged write. The slot therefore starts out
+ * "recovering", and its requests are parked until it is "recovered".
  *
- * WHAT A NEW PRIMARY MUST KNOW before it replies to a client:
- *   1. Every confirmed write. So it sends the other owners a digest query, and pulls the entries that are newer there.
- *      A removal whose tombstone is purged cannot be pulled. So it also checks its entries at each owner that has a later
- *      purge mark, drops those that were removed, and takes over the mark (store/purge-marks.ts).
- *   2. That no older primary can confirm anything more. So the query carries a claim: an election for this one slot, under a
- *      new, higher term. An owner that grants the claim rejects effects of lower terms from then on (claims.ts).
- *   3. That its own copy is safe. The copy may hold unconfirmed writes, and clients are about to read them. So the primary
- *      pushes them until a quorum has them.
+ * Before replying to clients, a new primary must:
+ * 1. Have every committed write. It sends the other owners a digest query and pulls newer entries. A deletion whose
+ *    tombstone was purged cannot be pulled, so it also checks its entries against each owner with a later purge mark,
+ *    drops the deleted ones, and adopts the mark (store/purge-marks.ts).
+ * 2. Fence older primaries. The query carries a claim, which is an election for this slot under a new, higher term. An
+ *    owner that grants the claim rejects effects with lower terms from then on (claims.ts).
+ * 3. Replicate its own copy. The copy may hold uncommitted writes that clients are about to read, so the primary pushes
+ *    them until a quorum has them.
  *
- * WHEN IT HAS ENOUGH REPLIES (recovery-quorum.ts). A copy is "complete" if its node has recovered the slot once and has lost
- * nothing since; a node that restarts begins with incomplete copies. Each of these is enough:
- *   - A quorum of the owners, the new primary included, has complete copies. Any two quorums share an owner, so at least one of
- *     these owners has the write. A primary with an incomplete copy needs more complete copies among the other owners: each
- *     quorum that it may once have been part of must include one.
- *   - All owners have replied, with complete copies or not: no node is left that could know more.
- *   - After a change of owners: a majority of the owners before the change has complete copies, with the writes until then,
- *     and a quorum of today's owners has replied, with the writes since.
- * If a node that owned the slot before is not an owner any more, today's owners may all have missed a write. Then enough past
- * owners must reply too, or a complete owner must report that it has already heard from them (past-owners.ts).
- * The old primary is waited for as long as it may reply: it knows its unconfirmed writes best.
+ * Required replies (recovery-quorum.ts): a copy is "complete" if its node has recovered the slot and lost nothing
+ * since. A restarted node begins with incomplete copies. Any of these is sufficient:
+ * - A quorum of owners, including the new primary, has complete copies. Any two quorums intersect, so at least one of
+ *   them has the write. A primary with an incomplete copy needs more: a complete peer in every quorum it may have been
+ *   part of.
+ * - All owners have replied, complete or not, since no other node can have more data.
+ * - After an ownership change, a majority of the previous owners have complete copies (covering earlier writes), and a
+ *   quorum of current owners has replied (covering later ones).
  *
- * EXAMPLE. Nodes A, B and C own slot 42, in this order. A is the primary under term 7. A quorum is two of the three.
- *   client -> A   SET k new. A and C have it: confirmed, the client gets OK. The effect does not reach B.
- *   A is lost     B is next in rank order and becomes the primary. At B the slot is recovering; a GET k is parked there.
- *   B -> C        digest query for slot 42, with a claim under term 8
- *   C -> B        claim granted, copy complete, digest. From now on C rejects effects under term 7.
- *   B             B and C are a quorum with complete copies. The digests differ: B pulls k from C.
- *   B             C lacks nothing that B has, so the slot is recovered. B serves it under term 8: GET k returns "new".
- * If A was only cut off, it can confirm no write any more: B and C both reject term 7. If C had restarted and lost its copy,
- * only A could still have k: B waits until A replies, or until the operator gives up A's data (CLUSTER FORGET at each node).
+ * If the slot has lost an owner, all current owners may have missed a write. Enough past owners must then reply too,
+ * unless a complete owner reports that it has already recovered from them (past-owners.ts). Recovery also waits for the
+ * old primary while it is reachable, as the best source for its own uncommitted writes.
  *
- * THE STEPS. First the old primary is asked to finish its work (leadership-transfer.ts). Then:
+ * Example: A, B and C own slot 42, in that order. A is primary in term 7. A quorum is two of the three.
+ *   client -> A   SET k new. A and C have it, so it commits and the client gets OK. B misses the effect.
+ *   A fails       B is next in rank and becomes primary. The slot is recovering, so B parks a GET k.
+ *   B -> C        digest query for slot 42, with a claim for term 8
+ *   C -> B        claim granted, copy complete, digest. From now on C rejects effects from term 7.
+ *   B             B and C are a quorum with complete copies. The digests differ, so B pulls k from C.
+ *   B             C has all that B has, so the slot is recovered. B serves it in term 8: GET k returns "new".
+ * If A was only partitioned, it can no longer commit writes, because B and C both reject term 7. If C had restarted and
+ * lost its copy, only A could still have k, so B would wait until A replies or the operator abandons A's data (CLUSTER
+ * FORGET on each node).
  *
- *   due -> queried -> enough replies -> newer entries pulled, removed ones dropped, unconfirmed ones pushed -> recovered
+ * Steps: the old primary is first asked to drain (leadership-transfer.ts). Then:
+ *
+ *   due -> queried -> enough replies -> pull newer entries, drop deleted ones, push uncommitted ones -> recovered
  *    ^        |  too few replies, or a pull failed
  *    +----- backoff
  *
- * A replica with an incomplete copy recovers in the same way, but it makes no claim and pushes nothing on the way. After a
- * recovery, the push queue repairs the complete owners whose digests still differ.
+ * A replica with an incomplete copy recovers the same way, but without claiming or pushing. After recovery, the push
+ * queue repairs complete owners whose digests still differ.
  *
- * Uncommitted writes of several keys are adopted as a whole, in the last step (atomic/tail-recovery.ts). With `placement
- * together` they span slots, so the primary makes a joint claim: one query and one term for all slots, which finish together.
- * All requests wait for it, and its code runs too rarely to be optimised. So what runs for each slot has no closures or iterators,
- * and while all slots are alike, each step up to the comparison of digests runs for slot 0 only, and the others copy its result.
+ * Uncommitted multi-key writes are adopted atomically in the last step (atomic/tail-recovery.ts). With `placement
+ * together` they span slots, so the primary makes a joint claim: one query and one term for all slots, which finish
+ * together. This blocks all requests and runs too rarely to be JIT-optimized. Per-slot code therefore avoids closures
+ * and iterators, and while all slots are in the same state, each step up to the digest comparison runs only for slot 0
+ * and is copied to the rest.
  */
 
 import { assertionFailed } from '../../assertion.ts'
@@ -75,20 +78,23 @@ export interface RecoveryParts extends OwnerParts, Pick<RecoveryQuorumParts, 'is
   readonly repairs: PushQueue
   readonly importing: ImportingSlots
   readonly tails?: RecoveredTails
-  /** These nodes, perhaps this node too, may still serve a range of slots: `onTakenOver` follows when they have finished. */
+  /**
+   * Asks `servers` (possibly including this node) to yield a range of slots. `onTakenOver` is called once they have
+   * drained.
+   */
   takeOver(start: number, end: number, servers: readonly string[]): void
   isYielding?(holder: string): boolean
-  /** Was this node the last one to serve the slot, and is each of its writes confirmed? */
+  /** Whether this node was the last to serve the slot and all its writes are committed. */
   hasOnlyConfirmed?(slot: number): boolean
   /** Has any client written to this mesh? */
   isWritten?(): boolean
   /** Slots that commands wait for: they are recovered first. */
   waitingSlots(): Iterable<number>
-  /** This primary has recovered these slots, and no older primary can confirm a write there any more. */
+  /** This primary has recovered these slots, and no older primary can commit writes to them. */
   onRecovered(slots: readonly number[]): void
   /**
-   * This node has complete copies of all its slots, and may say that it is ready. False: not yet, because it is not a
-   * member at the moment; the call is repeated.
+   * Called when all owned slots are complete, so the node can announce readiness. Returns false if it is not currently
+   * a member, in which case the call is retried.
    */
   onAllComplete(): boolean
 }
@@ -97,46 +103,49 @@ export interface RecoveryParts extends OwnerParts, Pick<RecoveryQuorumParts, 'is
 export interface RecoveredTails {
   /** All slots share one tail. */
   readonly isJoint: boolean
-  /** Fetches the owner's tails of the claimed slots. `done` follows once, perhaps within the call. */
+  /** Fetches the owner's tails for the claimed slots. Calls `done` once, possibly synchronously. */
   collect(
     slots: Uint16Array,
     answer: DigestReply,
     isClaimed: (slot: number) => boolean,
     done: (isDone: boolean) => void,
   ): void
-  /** False: the owners have to be asked again. */
+  /** Returns false if the owners must be queried again. */
   mayAdopt(slot: number, answers: readonly DigestReply[]): boolean
-  /** This node is about to serve the slot under its new term; after a joint claim, all slots. */
+  /** Called just before this node serves the slot (all slots, after a joint claim) under its new term. */
   adopt(slot: number, answers: readonly DigestReply[]): void
 }
 
 interface RecoveryLimits {
-  /** Digest queries under way, and slots in each. A reply for 512 slots costs either side about a millisecond. */
+  /** Maximum digest queries in flight. A reply for 512 slots costs each side about a millisecond. */
   queriesMax: number
   /**
-   * While so many slots await replies, a query holds only slots that requests wait for: more would make each round trip of those
-   * slow. But an owner may be silent, so that holds only for so long after the last query.
+   * Once this many slots await replies, new queries include only slots that block requests, to keep their round trips
+   * short. An owner may be unresponsive, so the restriction lifts `queriedMs` after the last query.
    */
   queriedMax: number
   queriedMs: number
   slotsPerQuery: number
-  /** Takes the place of `queriedMax` and `slotsPerQuery` while requests wait, or this node serves clients. */
+  /** Replaces `queriedMax` and `slotsPerQuery` while requests are blocked or this node is serving clients. */
   queriedBesideRequestsMax: number
   /** Slots being pulled or pushed at the same time. Within this limit, `ImportingSlots` and `PushQueue` queue them. */
   pullsMax: number
-  /** Attempts after which a slot no longer waits for a silent former owner that is believed to be alive. */
+  /** Attempts after which a slot stops waiting for an unresponsive former owner that is considered alive. */
   formerAttemptsMax: number
-  /** The same for a silent owner that probably has the whole slot, before the slot is pushed to an incomplete one. */
+  /**
+   * Attempts to wait for an unresponsive owner that probably has the whole slot, before pushing it to an incomplete
+   * owner.
+   */
   copyAttemptsMax: number
-  /** Pause before a slot is tried again after a failure; it doubles. */
+  /** Bounds of the exponential backoff after a failure. */
   backoffMsMin: number
   backoffMsMax: number
   /**
-   * Least time between two claims of a slot. Two owners that believe each other dead claim it in turn. The pause lets
-   * each of them serve for a while, until they have heard of each other.
+   * Minimum time between two claims of a slot. Two owners that consider each other dead keep preempting each other. The
+   * delay lets each serve for a while until they regain contact.
    */
   reclaimMs: number
-  /** How long after a change of owners queries are put off for which no request waits. */
+  /** How long queries that block no request are deferred after an ownership change. */
   claimsFirstMs: number
 }
 
@@ -176,11 +185,11 @@ export class SlotRecovery implements DigestQueryEvents {
   /** When this node last claimed each slot, or lost it to another node's claim. */
   readonly #claimedMs = new Float64Array(SLOT_COUNT).fill(Number.NEGATIVE_INFINITY)
   readonly #pending = new PendingSlots()
-  /** Pulls and pushes, also those of slots that have begun anew since. */
+  /** Pulls and pushes in flight, including those of slots that have since restarted. */
   #exchangesUnderWay = 0
   readonly #recoveryQuorum: RecoveryQuorum
   readonly #queries = new Set<DigestQuery>()
-  /** The term before the joint claim that this replica expects, and until when it does. */
+  /** This replica expects a joint claim above `term` until `untilMs`. */
   #expected = { term: 0, untilMs: 0 }
   /** The highest version that this node had seen at its last query. */
   #lastVersion = 0
@@ -197,12 +206,12 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#recoveryQuorum = new RecoveryQuorum({ ...parts, pending: this.#pending, isComplete })
   }
 
-  /** Slots that are still recovering. */
+  /** Number of slots still recovering. */
   get pendingCount(): number {
     return this.#pending.count
   }
 
-  /** Owned slots of which this node has no complete copy yet. */
+  /** Number of owned slots without a complete local copy. */
   get missingCount(): number {
     return this.memory.missing
   }
@@ -211,14 +220,17 @@ export class SlotRecovery implements DigestQueryEvents {
     return this.memory.isComplete(slot)
   }
 
-  /** Is this replica fetching the slot from owners of which none knows a primary after this term? */
+  /** Whether this replica is fetching the slot and no queried owner has reported a served term later than `term`. */
   isImporting(slot: number, term: number): boolean {
     const { isClaim, places, queries } = this.#pending
     const isLatest = ({ servedTerms }: DigestReply): boolean => servedTerms[places[slot]!]! <= term
     return isClaim[slot] === 0 && queries[slot]?.answers.every(isLatest) === true
   }
 
-  /** This node has forgotten keys of the slot, or of any slots if they are together: earlier comparisons are void. */
+  /**
+   * A rollback dropped keys from the slot (from any slot, in single-primary mode), which invalidates earlier
+   * comparisons.
+   */
   onRolledBack(slot: number): void {
     const { roles } = this.#parts
     for (const other of roles.isTogether ? this.#pending.slots : [slot])
@@ -226,7 +238,7 @@ export class SlotRecovery implements DigestQueryEvents {
     roles.demote(slot)
   }
 
-  /** Owners have changed. Call this after `SlotRoles.update`. Slots that this node has gained begin to recover. */
+  /** Starts recovering the slots gained in an ownership change. Call after `SlotRoles.update`. */
   onOwners(): void {
     if (this.#recoverFirstMesh([])) return
     const { claims, roles } = this.#parts
@@ -239,7 +251,7 @@ export class SlotRecovery implements DigestQueryEvents {
     for (let slot = 0; slot < SLOT_COUNT; slot += count) {
       const isOwned = roles.owns(slot)
       const isNew = this.memory.own(slot, isOwned)
-      // A recovery that `SlotRoles.update` has begun queries the new owners already.
+      // A recovery started by `SlotRoles.update` already queries the new owners.
       const isPending = this.#pending.has(slot)
       const isOpen = isNew || this.#parts.past.areNeeded(slot)
       const isStale = isPending ? this.#pending.changes[slot] !== change : isOpen
@@ -251,7 +263,7 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#pump()
   }
 
-  /** This node has been out of the mesh: none of its copies counts as complete any more. */
+  /** Marks all copies as incomplete after this node has been out of the mesh. */
   forgetAll(): void {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!this.memory.isOwned(slot)) continue
@@ -261,7 +273,7 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#pump()
   }
 
-  /** This primary has forgotten keys of these slots that may hold confirmed writes (atomic/script-rollback.ts). */
+  /** Recovers slots from which this primary dropped keys that may hold committed writes (atomic/script-rollback.ts). */
   forget(slots: readonly number[]): void {
     for (const slot of slots) this.memory.forget(slot)
     this.#parts.roles.demoteEach(slots)
@@ -271,7 +283,7 @@ export class SlotRecovery implements DigestQueryEvents {
   onRecovering(slots: readonly number[]): void {
     if (slots.length === SLOT_COUNT && this.#recoverFirstMesh(slots)) return
     const nowMs = this.#parts.clock.monotonicMs()
-    // No query will level the terms of a node that is alone.
+    // A standalone node sends no query, which is where terms are normally equalized.
     if (this.#isJoint && this.#parts.roles.table.copies === 1) this.#parts.claims.levelTerms()
     this.#latestChange()
     const isWhole = slots.length === SLOT_COUNT && this.#parts.claims.haveOneHolder
@@ -316,14 +328,14 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   onTick(nowMs: number): void {
-    // The old primary may need a withheld acknowledgement to finish, and only a query releases that.
+    // The old primary may need a withheld ack in order to drain, and only a query releases it.
     const [withheld] = this.#parts.replica.withheldSlots
     this.#pending.onTick(nowMs, withheld === undefined ? this.#awaitsYield : undefined)
     for (const query of this.#queries) query.retry(nowMs)
     this.#pump()
   }
 
-  /** A claim deposes the old primary. So does any query, if that node owns the slot no longer (owner-replies.ts). */
+  /** A claim deposes the old primary. So does any query, if that node no longer owns the slot (owner-replies.ts). */
   readonly #awaitsYield = (slot: number): boolean => {
     const { attempts, holders, isClaim } = this.#pending
     if (attempts[slot] !== 0 || !this.#parts.isYielding?.(holders[slot]!)) return false
@@ -351,7 +363,7 @@ export class SlotRecovery implements DigestQueryEvents {
     if (!query.isOver) this.#pump()
   }
 
-  /** True if the reply brings no higher term and refuses no claim, and what it means for slot 0 holds for all slots. */
+  /** Whether the reply has no higher term or refused claim, and its result for slot 0 applies to all slots. */
   #isAlikeForAll(query: DigestQuery, answer: DigestReply): boolean {
     const { areAlike, isClaim, phases, queries } = this.#pending
     if (!areAlike || queries[0] !== query || phases[0] !== QUERIED || !this.#areAlike) return false
@@ -360,7 +372,7 @@ export class SlotRecovery implements DigestQueryEvents {
     return !isRefused && !hasNewTerm && query.answers.every((each) => each.isUniform)
   }
 
-  /** Do all slots have the same owners, now and before, and does this node know the same of each? False for a node alone. */
+  /** Whether all slots have the same current owners, past owners and local state. False on a standalone node. */
   get #areAlike(): boolean {
     const { claims, past, roles } = this.#parts
     if (!roles.isTogether || !roles.ownsAll || roles.lists.all.length > 1 || roles.table.copies === 1)
@@ -387,8 +399,8 @@ export class SlotRecovery implements DigestQueryEvents {
       const slot = query.slots[place]!
       const isOwner = answer.isOwner(place)
       if (!isOwner && !past.areNeeded(slot)) continue
-      // The owner has promised a higher term and would reject this primary's writes: the primary claims the slot again.
-      // The mark of a former owner may be all that is left of its terms.
+      // An owner that has promised a higher term would reject this primary's writes, so the slot must be reclaimed. For
+      // a former owner, the purge mark may be the only remaining record of its terms.
       const term = isOwner ? answer.promisedTerms[place]! : (answer.purgeMarks.get(place)?.term ?? 0)
       if (claims.learn(slot, term)) roles.demote(slot)
       const hasRecovered = !this.#pending.has(slot) && roles.roles[slot] === SERVING
@@ -403,7 +415,10 @@ export class SlotRecovery implements DigestQueryEvents {
     }
   }
 
-  /** Queues a push of this recovered slot, which was measured last, to each complete owner whose digest differs. */
+  /**
+   * Queues a push of the recovered slot to each complete owner whose digest differs. `#localSummary` must hold this
+   * slot's summary.
+   */
   #offer(slot: number, place: number, answers: readonly DigestReply[]): void {
     const { repairs } = this.#parts
     for (let at = 0; at < answers.length; at++)
@@ -424,13 +439,13 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#pump()
   }
 
-  /** `count`: 1, or all slots if they are alike. */
+  /** `count` is 1, or SLOT_COUNT if all slots are in the same state. */
   #begin(slot: number, isClaim: boolean, nowMs = this.#parts.clock.monotonicMs(), count = 1): void {
     this.#pending.drop(slot)
     const change = this.#latestChange()
     const isAlone = this.#recoveryQuorum.areNone(slot)
     const isHeard = isAlone && this.#recoveryQuorum.isPastKnown(slot, this.isComplete(slot), null, 0)
-    // No node is left to query: this copy is all there is.
+    // There is no node to query, so this is the only copy.
     if (isHeard) {
       this.#noteRecovered(slot, isClaim ? this.#claim(slot, nowMs) : 0)
       return isClaim ? this.#parts.tails?.adopt(slot, NO_REPLIES) : undefined
@@ -444,7 +459,7 @@ export class SlotRecovery implements DigestQueryEvents {
     if (dueMs <= nowMs) this.#parts.takeOver(slot, slot + count, this.#recoveryQuorum.serversOf(slot, holder))
   }
 
-  /** `#begin` for all slots at once, if this node has never had a peer or a term. `claimed`: all slots or none. */
+  /** Fast path of `#begin` for a node that has never had a peer or a term. `claimed` is either all slots or empty. */
   #recoverFirstMesh(claimed: readonly number[]): boolean {
     const { claims, exchange, past, roles, selfId } = this.#parts
     this.#latestChange()
@@ -468,8 +483,9 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   /**
-   * Together, all requests wait for the reply of this replica to a joint claim, and then for its acknowledgements. Spread, they wait
-   * until all nodes know the new owners and have yielded: slots rest until then. Meanwhile only slots that hold up requests are queried.
+   * Whether to query only the slots that block requests. In single-primary mode, all requests are waiting for this
+   * replica's reply to a joint claim and then for its acks. In sharded mode, they are waiting for all nodes to learn
+   * the new owners and yield, and slots stay delayed until then.
    */
   #givesWayToClaim(nowMs: number): boolean {
     const { claims, isWritten, roles } = this.#parts
@@ -489,12 +505,12 @@ export class SlotRecovery implements DigestQueryEvents {
     for (const each of slots) this.#pending.backOff(each, nowMs, backoffMsMin, backoffMsMax)
   }
 
-  /** The number of the latest change of owners. Recoveries that began before it start again. */
+  /** Sequence number of the latest ownership change. Recoveries that began before it are restarted. */
   #latestChange(): number {
     return this.#parts.past.follow(this.#parts.roles.table)
   }
 
-  /** True if enough owners have replied. Then this node also knows again what it had promised before a restart. */
+  /** Returns true if enough owners have replied, which also recovers this node's promises from before a restart. */
   #concludeQuery(slot: number): boolean {
     const mayGoOn = this.#recoveryQuorum.mayGoOn(slot, this.limits.formerAttemptsMax)
     if (!mayGoOn) return false
@@ -508,7 +524,7 @@ export class SlotRecovery implements DigestQueryEvents {
 
   /** Advances every slot that can advance, within the limits. */
   #pump(): void {
-    // An exchange without work ends within the call. The loop that began it then continues with its slot.
+    // An exchange with nothing to do completes synchronously. The loop that started it continues with its slot.
     if (this.#isAdvancing) return
     this.#queryDue()
     this.#isAdvancing = true
@@ -580,7 +596,7 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   #nextTerm(slot: number): number {
-    // An owner may have used the next term to end its promise to a former owner (owner-replies.ts), and would refuse the claim.
+    // An owner may have used the next term to fence a former owner (owner-replies.ts), and would refuse a claim for it.
     return this.#parts.claims.termOf(slot) + (this.#parts.roles.isTogether ? 2 : 1)
   }
 
@@ -630,8 +646,8 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   /**
-   * A single node gets its second one, and all requests would wait until that has all keys. But it need not: this copy holds only
-   * confirmed writes, and an incomplete copy counts in no recovery until it has been imported from here.
+   * When a standalone node gains its first peer, requests need not block until the peer has all keys: this copy holds
+   * only committed writes, and an incomplete copy counts in no recovery until it has been imported from here.
    */
   #isOnlyCopy(slot: number, query: DigestQuery, place: number): boolean {
     if (!this.#isJoint || !this.isComplete(slot) || !this.#parts.hasOnlyConfirmed?.(slot)) return false
@@ -654,7 +670,8 @@ export class SlotRecovery implements DigestQueryEvents {
       if (mark !== undefined) mark.isChecked = false
     }
     const isNew = attempts[slot] === 0 && exchanges[slot] === 0 && !this.isComplete(slot)
-    // A successor that lags mostly lacks just the latest writes. If the digests still differ after those, all keys are compared.
+    // A lagging successor usually lacks only the latest writes. If the digests still differ after fetching those, all
+    // keys are compared.
     const mayLag = this.#isJoint && exchanges[slot] === 0 && this.isComplete(slot)
     const afterVersion = mayLag ? this.#lastVersion : 0
     const { done, isNeeded } = this.#exchange(slot, answer, () => {
@@ -672,7 +689,7 @@ export class SlotRecovery implements DigestQueryEvents {
     })
   }
 
-  /** The purge mark of a reply that counts, if it is later than that of this node. */
+  /** Returns the purge mark from a usable reply, if it is later than the local one. */
   #laterMark(slot: number, answer: DigestReply, place: number): PurgeMark | undefined {
     const mark = answer.purgeMarks.get(place)
     if (mark === undefined || answer.flags[place] === 0) return undefined
@@ -701,7 +718,7 @@ export class SlotRecovery implements DigestQueryEvents {
     })
   }
 
-  /** Only at the end of a recovery: a mark says that no confirmed write before it is missing here. */
+  /** Call only at the end of recovery, because a mark asserts that no earlier committed write is missing. */
   #takePurgeMarks(slot: number, answers: readonly DigestReply[], place: number): void {
     const { space } = this.#parts
     for (let at = 0; at < answers.length; at++) {
@@ -720,7 +737,10 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#parts.repairs.bring(answer.peerId, slot, done)
   }
 
-  /** Registers a pull or push. `isNeeded`: the slot still waits for it. `done`: to be called at its end. */
+  /**
+   * Registers a pull or push. `isNeeded` reports whether the slot is still waiting for it, and `done` must be called
+   * when it ends.
+   */
   #exchange(slot: number, answer: DigestReply, onDone: () => void): Exchange {
     const isNeeded = this.#pending.exchange(slot)
     this.#exchangesUnderWay++
@@ -735,7 +755,7 @@ export class SlotRecovery implements DigestQueryEvents {
 
   #onExchanged(slot: number, answer: DigestReply, isDone: boolean, onDone: () => void): void {
     const { places, queries } = this.#pending
-    // Older tails of other owners were refused for the sake of this one.
+    // Older tails from other owners were refused in favor of this one.
     if (!isDone && answer.hasTail[places[slot]!] === 1) return this.#backOff(slot)
     if (isDone) onDone()
     else answer.flags[places[slot]!] = 0
@@ -775,14 +795,14 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#takePurgeMarks(slot, answers, places[slot]!)
     this.#pending.drop(slot)
     this.#noteRecovered(slot, term)
-    // A replica that has just learnt the slot has nothing to offer to the owners it learnt from.
+    // A replica that has just imported the slot has nothing to offer its sources.
     if (!wasComplete && isClaim[slot] === 0) return
     const place = places[slot]!
     this.#offer(slot, place, answers)
     this.memory.noteShared(slot, this.#recoveryQuorum.holdSame(slot, answers, place, this.#own))
   }
 
-  /** `term`: of the claim; 0 if this node is not the primary and claims nothing. */
+  /** `term` is the claim's term, or 0 if this node is not the primary. */
   #noteRecovered(slot: number, term: number): void {
     this.#parts.past.forgetSlot(slot)
     if (this.memory.learn(slot)) this.counters.madeComplete++

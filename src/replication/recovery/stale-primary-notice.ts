@@ -1,11 +1,11 @@
 /**
- * Stale primary notice [Machine]: tells a primary that this owner has promised some of its slots to another node, perhaps
- * under a higher term. That happens in a split: each side claims, in vain, slots that the other side goes on serving. This
- * owner rejects the stale primary's writes, so the primary has to claim the slots anew. Without this notice the stale primary
- * would discover the conflict slot by slot, on client requests, and each of those clients would wait. So this owner sends the
- * notice as soon as it knows the primary, some slots at a time, and the primary claims them at once.
+ * Notifies a primary that this owner has promised some of its slots to another node, possibly under a higher term. This
+ * happens after a partition, in which each side unsuccessfully claims slots that the other side keeps serving. This
+ * owner rejects the stale primary's writes until the primary reclaims the slots. Without a notice, the primary would
+ * discover the conflict one slot at a time, delaying a client request each time. The owner therefore sends notices in
+ * batches as soon as it knows the primary, which reclaims the slots immediately.
  *
- * This owner still keeps its promise until a higher claim comes (claims.ts).
+ * The owner keeps its promise until a higher claim arrives (claims.ts).
  */
 import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -21,19 +21,19 @@ export interface StalePrimaryLimits {
   /** Slots in one notice to a primary, per tick. They are recovered together, and their requests wait meanwhile. */
   slotsPerTick: number
   answerMs: number
-  /** Pause before a primary that has not replied is notified again. */
+  /** Delay before resending a notice that failed. */
   restMs: number
 }
 
 export class StalePrimaryNotices {
   limits: StalePrimaryLimits = { slotsPerTick: 1024, answerMs: 1500, restMs: 250 }
   readonly #parts: OwnerContext
-  /** By slot: the primary notified last, by its number as a member, and the term it was told. */
+  /** By slot: the member index of the primary last notified, and the term sent to it. */
   readonly #sentTo = new Uint16Array(SLOT_COUNT).fill(NO_MEMBER)
   readonly #sentTerms = new Uint32Array(SLOT_COUNT)
   readonly #body = new ByteWriter()
   #table: OwnersTable = NO_TABLE
-  /** The counts of `roles` and `claims` when the slots were last checked. */
+  /** Change counters of `roles` and `claims` when the slots were last checked. */
   #updates = 0
   #learntCount = 0
   #isDue = false
@@ -57,7 +57,7 @@ export class StalePrimaryNotices {
       this.#updates = counters.updates
       this.#learntCount = learntCount
       this.#isDue = true
-      // Mostly the new primaries are about to claim their slots anyway, and requests wait for that.
+      // New primaries are usually about to claim their slots anyway, and requests are blocked on those claims.
       if (!wasDue) this.#retryAtMs = nowMs + CLAIMS_FIRST_MS
     }
     if (!this.#isDue || nowMs < this.#retryAtMs) return
@@ -69,7 +69,7 @@ export class StalePrimaryNotices {
     for (const [primary, slots] of this.#portions()) this.#notify(primary, slots, nowMs)
   }
 
-  /** The slots to report, by the number of their primary. */
+  /** Returns the slots to report, grouped by their primary's member index. */
   #portions(): Map<number, number[]> {
     const portions = new Map<number, number[]>()
     if (!this.#parts.roles.roles.includes(ELSEWHERE)) return portions
@@ -117,7 +117,7 @@ export class StalePrimaryNotices {
     peers.request(peerId, verbs.stalePrimaries, [fingerprint()], body.bytes, answerMs, done, 0, body.length)
   }
 
-  /** Makes this node recover the slots named in a notice. False: the notice is malformed. */
+  /** Starts recovery of the slots listed in a notice. Returns false if the notice is malformed. */
   #onNotice(input: ByteReader): boolean {
     const { claims, roles } = this.#parts
     const overtaken: number[] = []

@@ -34,19 +34,19 @@ import { LOWEST_ID, StreamId } from '../../store/streams/stream-id.ts'
 import { fingerprintOf } from '../../store/xxhash.ts'
 
 export const CHUNK_BYTES = 64 * 1024
-/** What an element costs besides its bytes, in the time that hashing so many bytes takes. */
+/** Fixed overhead per element, as the number of bytes that could be hashed in the same time. */
 const ELEMENT_COST_BYTES = 64
 const TABLE_STEP = 4
 /** The sum of two digests must be exact in a double. */
 const DIGEST_MODULUS = 2 ** 52
 
-/** A part of a value, named so that every owner finds the same part. */
+/** Identifies a part of a value in a way that every owner resolves identically. */
 export interface Chunk {
   /** The index of the first element or stream node; in a large hash or set, the primary's scan cursor. */
   readonly position: number
   /** Where the hashed range of each byte string begins. */
   readonly offset: number
-  /** Set in a stream whose nodes are done: the group and the pending entry with which the chunk begins. */
+  /** Set once a stream's nodes are done: the consumer group and pending entry at which the chunk starts. */
   readonly pending?: { readonly group: string; readonly id: StreamId } | undefined
 }
 
@@ -58,11 +58,11 @@ export interface ChunkResult {
   readonly costBytes: number
   /** The elements of a large hash or set that were hashed, valid until the next write. Otherwise empty. */
   readonly names: readonly Buffer[]
-  /** Undefined: this was the last chunk. */
+  /** Undefined after the last chunk. */
   readonly next: Chunk | undefined
 }
 
-/** Addition does not depend on order, so elements and chunks may be hashed in any. */
+/** Commutative, so elements and chunks can be hashed in any order. */
 export function addDigests(a: number, b: number): number {
   return (a + b) % DIGEST_MODULUS
 }
@@ -83,7 +83,7 @@ export class ChunkDigester {
     this.#space = space
   }
 
-  /** `names`: at a replica, the names from the primary's result; undefined at the primary. */
+  /** A replica passes the `names` from the primary's result. The primary omits them. */
   digest(ref: number, chunk: Chunk, names?: readonly Buffer[]): ChunkResult {
     this.#offset = chunk.offset
     this.#digest = this.#costBytes = this.#coveredBytes = this.#longestBytes = 0
@@ -192,7 +192,7 @@ export class ChunkDigester {
     })
   }
 
-  /** An element that this copy lacks adds nothing. One that only this copy has shows in the length. */
+  /** A missing element contributes nothing. An extra element is detected through the length. */
   #addNamed(ref: number, name: Buffer): void {
     const space = this.#space
     const value = new Span()
@@ -213,7 +213,10 @@ export class ChunkDigester {
     this.#endElement()
   }
 
-  /** Nodes are hashed as bytes. All owners must divide a stream alike, because a replicated trim counts nodes. */
+  /**
+   * Stream nodes are hashed as raw bytes. All owners must split a stream identically, because a replicated trim counts
+   * nodes.
+   */
   #addStream(stream: Stream, chunk: Chunk): Chunk | undefined {
     this.#addId(stream.lastId)
     this.#addId(stream.maxDeletedId)
@@ -236,11 +239,11 @@ export class ChunkDigester {
     return undefined
   }
 
-  /** Returns the pending entry with which the next chunk begins; undefined if the group is done. */
+  /** Returns the pending entry at which the next chunk starts, or undefined if the group is done. */
   #addGroup(group: ConsumerGroup, from: StreamId): StreamId | undefined {
     if (this.#isFull) return from
     const { consumers, pending } = group
-    // The chunk that hashes the consumers always takes a pending entry too, so the next chunk begins later.
+    // The chunk that hashes the consumers always includes a pending entry too, which guarantees progress.
     if (from.isZero) {
       this.#element.sizedText(group.name)
       this.#addId(group.lastId)

@@ -1,24 +1,26 @@
 /**
- * One pass of the scrub: the primary compares the values of its keys with those of the replicas.
+ * One scrub pass, in which the primary compares its values with those of the replicas.
  *
- * PROBLEM. Anti-entropy compares versions. A flipped bit, or a defect in replay, leaves another value under the same version, and
- * clients read it after the next failover. Checksums on the write path would cost throughput, and would miss the replay defect.
+ * Problem: anti-entropy compares only versions. A bit flip or a replay bug leaves a different value under the same
+ * version, which clients would read after the next failover. Checksums on the write path would cost throughput and miss
+ * replay bugs.
  *
- * RULES.
- *   1. The primary hashes a chunk of a value (chunk-digest.ts), and asks the replicas for their digests of that chunk at the same
- *      term and version. The request travels behind the primary's effects on the same link. So a replica has exactly that
- *      version when it reads the request, even if the key is written all the time.
- *   2. Each chunk is compared at the version of its own moment, so writes never restart a large value.
- *   3. A replica with another version is asked again at the next tick. After ATTEMPTS_MAX it has no vote on this key.
- *   4. Owners vote with the sum of all their chunk digests. A majority counts all owners, absent ones too.
- *      - With the primary in the majority, the replicas are replaced (scrub-repair.ts).
- *      - An outvoted primary may be right, because the replicas share their replay code. Only a deep repair replaces it.
- *      - Without a majority nothing is changed.
- *   5. A repaired key is compared once more.
+ * Rules:
+ * 1. The primary hashes a chunk of a value (chunk-digest.ts) and requests the replicas' digests of that chunk at the
+ *    same term and version. The request follows the primary's effects on the same link, so a replica has exactly that
+ *    version when it reads the request, even for a constantly written key.
+ * 2. Each chunk is compared at the version current at that time, so writes never restart the comparison of a large
+ *    value.
+ * 3. A replica with a different version is retried on the next tick. After ATTEMPTS_MAX it loses its vote on this key.
+ * 4. Owners vote with the sum of their chunk digests. A majority is counted over all owners, including absent ones. If
+ *    the primary is in the majority, the replicas' values are replaced (scrub-repair.ts). An outvoted primary may still
+ *    be right, because the replicas share the replay code, so only a deep repair replaces its value. Without a
+ *    majority, nothing changes.
+ * 5. A repaired key is compared once more.
  *
- * EXAMPLE. A is the primary, and `balance` is 101 at A and C, but 901 at B, all at version 7.
+ * Example: A is the primary. `balance` is 101 on A and C but 901 on B, all at version 7.
  *   A -> B, C   digest of `balance` at version 7?     B: x, C: y; A has y. A and C are a majority.
- *   A -> B, C   PUT balance 101 at version 8, and behind it: digest at version 8?     B: y, C: y.
+ *   A -> B, C   PUT balance 101 at version 8, then: digest at version 8?     B: y, C: y.
  */
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
@@ -29,7 +31,7 @@ import { addDigests, type Chunk, ChunkDigester, FIRST_CHUNK } from './chunk-dige
 import { findEntry, NO_DIGEST, REQUEST_COST_BYTES, writeDigestRequest } from './scrub-protocol.ts'
 import { type SaveAllowance, type ScrubContext, ScrubRepair } from './scrub-repair.ts'
 
-/** What was done about a key whose copies differ. With the last three, they still differ. */
+/** Possible outcomes for a key whose copies differ. The last three leave the mismatch unresolved. */
 export const MISMATCH_RESULTS = [
   'replica-replaced',
   'primary-replaced',
@@ -52,11 +54,14 @@ export interface Mismatch {
 }
 
 export interface PassOptions {
-  /** Returns some more keys; none at the end. */
+  /** Returns the next batch of keys, or an empty array at the end. */
   nextKeys(): readonly SlottedKey[]
-  /** Only a deep repair has one, and so replaces outvoted primaries. */
+  /** Set only for a deep repair. Enables replacing the values of outvoted primaries. */
   readonly allowance?: SaveAllowance
-  /** `equal`: all owners agree. `skipped`: some owner had no vote. `gone`: removed or expired. `unserved`: by this node. */
+  /**
+   * `equal`: all owners agree. `skipped`: some owner had no vote. `gone`: deleted or expired. `unserved`: this node no
+   * longer serves the slot.
+   */
   onKey(name: SlottedKey, result: 'equal' | 'skipped' | 'gone' | 'unserved'): void
   onMismatch(mismatch: Mismatch): void
   onDone(): void
@@ -88,10 +93,10 @@ interface PeerRequest {
 /** A key costs at least this much of the budget: its lookups and messages take longer than hashing a short value. */
 const KEY_COST_BYTES = 1024
 const ATTEMPTS_MAX = 5
-/** While so many keys wait for their next attempt, no new ones are begun. */
+/** No new keys are started while this many are waiting for a retry. */
 const RETRIES_MAX = 1024
 const DEADLINE_MS = 5000
-/** A replica may have expired a key so much earlier than the primary. */
+/** A replica may expire a key this much earlier than the primary. */
 const EXPIRY_MARGIN_MS = 5000
 
 export class ScrubPass {
@@ -102,7 +107,7 @@ export class ScrubPass {
   readonly #options: PassOptions
   readonly #digester: ChunkDigester
   readonly #repair: ScrubRepair
-  /** A stack, so that a large value is finished before others are begun. */
+  /** A stack, so that a large value is finished before others are started. */
   readonly #ready: KeyCheck[] = []
   readonly #retries: KeyCheck[] = []
   readonly #outvoted: { name: SlottedKey; sourceId: string }[] = []
@@ -116,14 +121,17 @@ export class ScrubPass {
     this.#repair = new ScrubRepair(context)
   }
 
-  /** Allows so much work until the next tick. Work beyond the former budget is deducted, and at most one request's worth is saved. */
+  /**
+   * Adds the work budget for this tick. Any earlier overrun is deducted, and at most one request's worth of unused
+   * budget carries over.
+   */
   onTick(budgetBytes: number): void {
     this.#budgetBytes = Math.min(REQUEST_COST_BYTES, this.#budgetBytes) + budgetBytes
     this.#ready.push(...this.#retries.splice(0))
     this.#continue()
   }
 
-  /** Replies that are still to come are ignored. */
+  /** Stops the pass. Outstanding replies are ignored. */
   cancel(): void {
     this.isDone = true
   }
@@ -198,7 +206,7 @@ export class ScrubPass {
 
   #send(chunks: readonly ChunkCheck[], requests: ReadonlyMap<string, PeerRequest>): void {
     const { batches, peers } = this.#context
-    // Rule 1: the effects that made these versions leave first.
+    // Rule 1: the effects that created these versions must be sent first.
     batches.flush()
     this.#isWaiting = true
     let pendingCount = requests.size
@@ -266,7 +274,7 @@ export class ScrubPass {
   }
 }
 
-/** A reply may end early. */
+/** A reply may contain fewer digests than were requested. */
 function readDigests(reply: Buffer, peerId: string, chunks: readonly ChunkCheck[]): void {
   const input = new ByteReader(reply, 0, reply.length)
   for (const { digests } of chunks) {

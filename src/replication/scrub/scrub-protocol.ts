@@ -1,5 +1,5 @@
 /**
- * The messages of the scrub, and the replica's side of them. A replica keeps no state, and a request changes nothing there.
+ * Scrub messages and their replica-side handlers, which are stateless and read-only.
  *
  *   scrub-digests  { key name | f64 version | u32 term | chunk | u32 count | { u32 length | element name }* }*
  *                  -> { f64 digest, or NO_DIGEST }*
@@ -18,14 +18,14 @@ import { type Chunk, ChunkDigester } from './chunk-digest.ts'
 
 /** The replica does not have the key at the requested term and version. */
 export const NO_DIGEST = -1
-/** The primary ends a request when it has cost this much: one or two milliseconds of work. */
+/** Cost budget per request on the primary: one to two milliseconds of work. */
 export const REQUEST_COST_BYTES = 256 * 1024
-/** A replica ends its reply here, whatever was asked. */
+/** A replica truncates its reply at this cost, regardless of how much was requested. */
 const REPLY_COST_BYTES_MAX = 16 * REQUEST_COST_BYTES
 
 /**
- * The entry of a key for reading, or 0. Unlike a lookup, it finds an entry that has expired by the local clock, and leaves it in
- * place. It does not copy the entry for a running export, whose buffer a pass over all keys would overflow.
+ * Returns a key's entry for reading, or 0. Unlike a normal lookup, it returns locally expired entries without removing
+ * them. It also skips the copy for a running export, whose buffer would overflow during a full pass.
  */
 export function findEntry(space: Keyspace, { database, key }: KeyName): number {
   const { ignoresExpiry, snapshots } = space
@@ -61,7 +61,7 @@ export function writeDigestRequest(request: DigestRequest, out: ByteWriter): voi
   for (const name of request.names) out.sized(name, 0, name.length)
 }
 
-/** Undefined: the bytes are malformed. */
+/** Returns undefined if the input is malformed. */
 function readDigestRequest(input: ByteReader): DigestRequest | undefined {
   const database = input.u8()
   const key = readBytes(input)

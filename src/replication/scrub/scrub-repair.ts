@@ -1,7 +1,7 @@
 /**
- * Replaces the copies that the scrub has outvoted. A repair is an ordinary write of the primary, with a new version. So it is
- * ordered with the writes of clients, joins an open tail, reaches the log on disk, and is hinted for an absent owner. No copy
- * ever changes under the version that it has.
+ * Replaces copies that were outvoted in a scrub. A repair is an ordinary write by the primary with a new version, so it
+ * is ordered with client writes, joins an open tail, reaches the WAL, and is hinted for absent owners. A copy never
+ * changes without a version change.
  */
 import { writePayload } from '../../rdb/write-value.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -20,7 +20,7 @@ export interface ScrubContext extends MeshContext {
   readonly batches: Pick<Batches, 'flush' | 'forgetTouched'>
 }
 
-/** How much one deep repair may still save. */
+/** Remaining quota for backups of replaced values in one deep repair. */
 export interface SaveAllowance {
   keys: number
   bytes: number
@@ -55,7 +55,10 @@ export class ScrubRepair {
     return undefined
   }
 
-  /** Replaces the primary's value by that of a replica, and saves the former in the same atomic write. `done` follows later. */
+  /**
+   * Replaces the primary's value with a replica's, and backs up the old value in the same atomic write. Calls `done`
+   * asynchronously.
+   */
   replacePrimary(
     name: SlottedKey,
     sourceId: string,
@@ -70,7 +73,7 @@ export class ScrubRepair {
       if (outcome.kind === 'failed') return done({ refusal: 'the replica did not send its value' })
       const ref = this.#findWritable(name)
       if (ref === 0) return done({ refusal: NOT_WRITABLE })
-      // The value of an older version would undo the writes since then.
+      // Installing an older version would undo the writes made since.
       const [version, term] = outcome.fields
       if (version === space.entries.versionOf(ref) && term === space.entries.termOf(ref))
         return done(this.#install(name, ref, outcome.body, allowance))
@@ -95,7 +98,7 @@ export class ScrubRepair {
     const payload = dumpOf(space, losingRef)
     if (savedAs === undefined || payload === undefined || entry.length + payload.length > carriedBytesMax)
       return { refusal: 'its value cannot be saved: write or delete the key yourself' }
-    // As in RESTORE, the new entry is made beside the old one: only that shows if its bytes are valid.
+    // As in RESTORE, build the new entry before removing the old one, since that is the only way to validate its bytes.
     const winningRef = readEntry(space, database, key, 0, key.length, new ByteReader(entry, 0, entry.length))
     if (winningRef === 0) return { refusal: 'the value of the replicas cannot be read' }
     this.#write(() => {
@@ -140,7 +143,10 @@ export class ScrubRepair {
   }
 }
 
-/** The hash tag puts it into the slot of the key, so that both are written atomically with any placement. */
+/**
+ * Builds the backup key. Its hash tag maps to the original key's slot, so both are written atomically under any
+ * placement.
+ */
 function savedKeyOf(space: Keyspace, { key, slot }: SlottedKey, version: number): Buffer | undefined {
   const prefix = Buffer.alloc(64)
   for (let tag = 0; tag < HASH_TAG_MAX; tag++) {
@@ -151,7 +157,7 @@ function savedKeyOf(space: Keyspace, { key, slot }: SlottedKey, version: number)
   return undefined
 }
 
-/** The reply to DUMP. Undefined: the value is so damaged that it cannot be read. */
+/** Returns the DUMP payload, or undefined if the value is too corrupt to read. */
 function dumpOf(space: Keyspace, ref: number): Buffer | undefined {
   const out = new ByteWriter()
   try {

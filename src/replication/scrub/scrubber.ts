@@ -1,11 +1,11 @@
 /**
- * Schedules the passes of the scrub (scrub-pass.ts), and keeps what they find. Up to three passes run side by side:
+ * Schedules scrub passes (scrub-pass.ts) and records their findings. Up to three passes run concurrently:
  *
- *   background   all keys that this node serves, every scrub-interval, and soon after it has become a primary
- *   recheck      the keys whose copies still differ, every minute, so that the alert ends when they no longer do
- *   deep         `hypercache repair --deep`: without a rate limit, and it replaces outvoted primaries
+ *   background   all keys that this node serves, every scrub-interval and soon after it becomes a primary
+ *   recheck      keys with unresolved mismatches, every minute, so that the alert clears once they match
+ *   deep         `hypercache repair --deep`: no rate limit, and also replaces outvoted primary values
  *
- * The schedule uses monotonic time only. It runs on the node's tick, so it does not end idle mode.
+ * Scheduling uses only monotonic time and runs on the node's tick, so it does not wake the node from idle mode.
  */
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
@@ -16,45 +16,45 @@ import type { ScrubContext } from './scrub-repair.ts'
 
 /** The progress and the result of a deep repair at this node. */
 export interface DeepRun {
-  /** Counts the runs of this process. */
+  /** Sequence number of the run within this process. */
   readonly number: number
-  /** -1: all slots. */
+  /** -1 means all slots. */
   readonly slot: number
   readonly pass: ScrubPass
   readonly walk: ServedKeys
   readonly counts: Record<'equal' | 'skipped' | MismatchResult, number>
-  /** The first ones, up to `limits.listedMax`. */
+  /** The first `limits.listedMax` mismatches. */
   readonly mismatches: Mismatch[]
   /** This node has gained or lost slots during the run, so some keys may have been left out. */
   isDisturbed: boolean
 }
 
 const SOON_MS = 60_000
-/** A tick that comes later than this, after a freeze, brings no more budget. */
+/** Cap on the elapsed time credited per tick, so that a stall does not build up budget. */
 const TICK_MS_MAX = 1000
 const KEYS_AT_ONCE = 64
 
 export class Scrubber {
   readonly limits = {
-    /** Keys whose copies still differ that are remembered. Further ones are counted, and found again by the next pass. */
+    /** Maximum unresolved mismatches tracked. Further ones are only counted, and are found again by the next pass. */
     unresolvedMax: 1000,
     listedMax: 100,
-    /** The losing values that one deep repair may save at this node. The last one may exceed the bytes. */
+    /** Limits on the backups that one deep repair may create on this node. The last backup may exceed the byte limit. */
     savedKeysMax: 10_000,
     savedBytesMax: 256 * 2 ** 20,
   }
   readonly counters = { passes: 0, lastPassMs: 0, keysEqual: 0, keysSkipped: 0, unresolvedDropped: 0 }
   readonly mismatchCounts = zeroMismatchCounts()
-  /** Called for each mismatch, but not again while it stays the same. */
+  /** Called for each new or changed mismatch. */
   onMismatch: (mismatch: Mismatch) => void = () => {}
   deepRun: DeepRun | undefined
   readonly #context: ScrubContext
-  /** By `nameOf`. */
+  /** Keyed by `nameOf`. */
   readonly #unresolved = new Map<string, MismatchResult>()
   #background: ScrubPass | undefined
   #recheck: ScrubPass | undefined
   #startedMs = Number.NEGATIVE_INFINITY
-  /** Since when this node serves slots that no pass has begun to cover. */
+  /** When this node gained slots that no pass has started to cover. */
   #gainedMs: number | undefined
   #recheckedMs = 0
   #tickedMs = 0
@@ -66,7 +66,7 @@ export class Scrubber {
     new ScrubReplies(context)
   }
 
-  /** Keys of this primary whose copies still differ. */
+  /** Number of this primary's keys whose copies still differ. */
   get unresolvedCount(): number {
     return this.#unresolved.size
   }
@@ -75,7 +75,7 @@ export class Scrubber {
     return this.deepRun?.pass.isDone === false
   }
 
-  /** Starts a deep repair of one slot, or of all (-1). One of the same scope that is running goes on instead. */
+  /** Starts a deep repair of one slot, or of all slots (-1). Reuses a running repair with the same scope. */
   startDeep(slot: number): DeepRun {
     this.#followRoles(this.#context.clock.monotonicMs())
     if (this.isDeepRunning && this.deepRun!.slot === slot && !this.deepRun!.isDisturbed) return this.deepRun!
@@ -102,10 +102,11 @@ export class Scrubber {
     return this.deepRun
   }
 
-  /** `pressureShare`: the part of its budgets that background work may use now. */
+  /** `pressureShare` is the fraction of its budget that background work may currently use. */
   onTick(nowMs: number, pressureShare: number): void {
     const { config, idleMode } = this.#context.node
-    // An idle node has no clients to give way to, and measures its lag so rarely that one late cycle would count for long.
+    // An idle node has no clients to yield to, and samples its lag so rarely that one late cycle would throttle it for
+    // a long time.
     const share = idleMode.isOn ? 1 : pressureShare
     const seconds = Math.min(nowMs - this.#tickedMs, TICK_MS_MAX) / 1000
     const budgetBytes = config.number('scrub-rate') * seconds * share
@@ -119,7 +120,7 @@ export class Scrubber {
     else if (nowMs - this.#recheckedMs >= SOON_MS) this.#startRecheck()
     this.#background?.onTick(budgetBytes)
     this.#recheck?.onTick(budgetBytes)
-    // While the event loop lags, a deep repair sends one request a tick. Otherwise each reply is followed by the next request.
+    // While the event loop lags, a deep repair sends one request per tick. Otherwise it sends them back to back.
     this.deepRun?.pass.onTick(share < 1 ? REQUEST_COST_BYTES : Number.POSITIVE_INFINITY)
   }
 
@@ -140,7 +141,7 @@ export class Scrubber {
   #startBackground(nowMs: number): void {
     this.#startedMs = nowMs
     if (nowMs - (this.#gainedMs ?? nowMs) >= SOON_MS) this.#gainedMs = undefined
-    // A random beginning lets a node that restarts often still cover all slots.
+    // Start at a random slot, so that a frequently restarted node still covers all slots.
     const walk = new ServedKeys(this.#context, (this.#context.node.ports.random32() >>> 0) % SLOT_COUNT)
     this.#background = this.#passOver(
       () => walk.next(),
@@ -202,7 +203,10 @@ function zeroMismatchCounts(): Record<MismatchResult, number> {
   }
 }
 
-/** Iterates over the keys of those slots that this node serves when it comes to them. Like SCAN, it tolerates writes. */
+/**
+ * Iterates over the keys of each slot that this node is serving when the iteration reaches it. Like SCAN, it tolerates
+ * concurrent writes.
+ */
 export class ServedKeys {
   /** Served slots whose keys have all been returned. */
   slotCount = 0

@@ -1,9 +1,9 @@
 /**
- * Acknowledgement codec [Rule]: the exceptions of an acknowledgement as bytes; none at all in the usual case.
+ * Wire format of the exceptions in a cumulative ack. In the usual case there are none and the body is empty.
  *
- *   u32 count | { f64 batch }*                                                     effects that wait for an entry
- *   u32 count | { f64 batch | u32 index | u32 slot + 1 | u8 database | u8 reason | u32 length | key }*   refused
- *   u32 count | { f64 after | f64 up to }*                                          lost
+ *   waiting   u32 count | { f64 batch }*      (batches with effects waiting for a full entry)
+ *   refused   u32 count | { f64 batch | u32 index | u32 slot + 1 | u8 database | u8 reason | u32 length | key }*
+ *   lost      u32 count | { f64 after | f64 up to }*
  */
 import { ByteReader, type ByteWriter } from '../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
@@ -36,7 +36,7 @@ export function encodeExceptions({ waiting, refusals, lost }: Acknowledgement, o
   }
 }
 
-/** Undefined: the bytes are malformed. The keys are copies. */
+/** Returns undefined if the input is malformed. Keys are copied out of the buffer. */
 export function decodeAcknowledgement(
   upTo: number,
   bytes: Buffer,

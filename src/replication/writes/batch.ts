@@ -1,12 +1,12 @@
 /**
- * Batch [Machine]: the effects of one round of the event loop for one group of owners, and which peers have confirmed them.
+ * A batch holds the effects of one event loop iteration for one owner group, and counts the peers' acks.
  *
- *   open -> sent -> confirmed by a quorum -> confirmed by all
- *                   |                        |
- *                   barriers that need a quorum, barriers that need all
+ *   open -> sent -> acked by a quorum -> acked by all
+ *                   |                    |
+ *                   releases QUORUM      releases ALL barriers
  *
- * Each peer counts once for a batch: applied, refused, or lost with its link. When the outstanding peers can no longer
- * satisfy a barrier, the write is unconfirmed (unconfirmed-writes.ts).
+ * Each peer is counted once per batch: as an ack, or as a nack if it refused the batch or its link closed. When the
+ * outstanding peers can no longer satisfy a barrier, the write is handled as uncommitted (unconfirmed-writes.ts).
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { ByteWriter } from '../../store/byte-writer.ts'
@@ -20,12 +20,12 @@ export class Batch {
   readonly writer: ByteWriter
   readonly group: Group
   sentMs = 0
-  /** For the marker (batches.ts): how far it has read the effects, and its callback for when a quorum holds them. */
+  /** Used by the `BatchMarker` (batches.ts): how far it has scanned the effects, and its commit callback. */
   readBytes = 0
   onCommitted: (() => void) | null = null
-  /** For tracing: called when no peer is outstanding any more. */
+  /** Tracing hook, called once no peer is outstanding. */
   onAllReplies: ((acks: number) => void) | null = null
-  /** The copy of the primary counts as one of the quorum only when its own disk has the batch. */
+  /** The primary's copy counts toward the quorum only once the batch is on its disk. */
   isLogged = true
   #acks = 0
   #nays = 0
@@ -39,7 +39,7 @@ export class Batch {
     this.group = group
   }
 
-  /** No peer is outstanding: each has confirmed, refused or missed the batch. */
+  /** Whether every peer has acknowledged, refused or missed the batch, and it is logged locally. */
   get hasAllReplies(): boolean {
     return this.#acks + this.#nays >= this.group.peerIds.length && this.isLogged
   }
@@ -49,17 +49,17 @@ export class Batch {
     return this.#nays > 0
   }
 
-  /** Can a quorum still confirm this batch, or has it already? */
+  /** Whether the batch has reached a quorum or still can. */
   get mayBeConfirmed(): boolean {
     return this.group.peerIds.length - this.#nays >= this.group.acksForQuorum
   }
 
-  /** No quorum has confirmed this batch, and one still can. */
+  /** Whether the batch is not committed yet but still can be. */
   get isInQuestion(): boolean {
     return (this.#acks < this.group.acksForQuorum || !this.isLogged) && this.mayBeConfirmed
   }
 
-  /** Does a reply wait for confirmations? */
+  /** Whether a reply is waiting for this batch's acks. */
   get isAwaited(): boolean {
     return this.#quorumBarriers.some(isAwaited) || this.#allBarriers.some(isAwaited)
   }
@@ -72,14 +72,14 @@ export class Batch {
     return this.#quorumBarriers.length > 0 || this.#allBarriers.length > 0
   }
 
-  /** The barrier's turn wrote into this batch. A turn writes many times, and counts once. */
+  /** Makes the barrier wait for this batch. Consecutive joins by the same barrier count once. */
   join(barrier: Barrier): void {
     const needed = barrier.wantsAll ? this.group.peerIds.length : this.group.acksForQuorum
     if (this.#acks >= needed && this.isLogged) return
     const barriers = barrier.wantsAll ? this.#allBarriers : this.#quorumBarriers
     if (barriers.length > 0 && barriers[barriers.length - 1] === barrier) return
     barrier.expectOneMore()
-    // A peer has missed the batch, so all owners will never confirm it.
+    // A peer has missed the batch, so it can never be acknowledged by all owners.
     if (barrier.wantsAll && this.#nays > 0) barrier.onBatchFailed()
     else barriers.push(barrier)
   }
@@ -95,13 +95,13 @@ export class Batch {
     this.#judge()
   }
 
-  /** This peer's confirmation will not come: the batch was refused or not sent, or its link has ended. */
+  /** Records that a peer will not ack: the batch was refused or not sent, or the link closed. */
   onNay(): void {
     this.#nays++
     this.#judge()
   }
 
-  /** Time is up: fails all barriers that still wait. */
+  /** Fails all waiting barriers on timeout. */
   expire(): void {
     for (const barrier of [...this.#take('quorum'), ...this.#take('all')]) barrier.onBatchFailed()
   }
@@ -150,20 +150,20 @@ function isAwaited(barrier: Barrier): boolean {
   return barrier.isAwaited
 }
 
-/** Batches on their way to one peer, oldest first. */
+/** Batches in flight to one peer, oldest first. */
 export interface Lane {
   readonly batches: Batch[]
   next: number
   bytes: number
-  /** The number sent last over this link, and the number acknowledged last. */
+  /** The last batch number sent on this link, and the last one acknowledged. */
   last: number
   acknowledged: number
-  /** Acknowledged, except for effects that wait for a whole entry at the peer. */
+  /** Batches acknowledged except for effects that are waiting for a full entry at the peer. */
   readonly late: Map<number, Batch>
   readonly reminder: AcknowledgementReminder
 }
 
-/** The lowest number for which the lane still awaits an acknowledgement. */
+/** The lowest batch number that is still awaiting an ack from this peer. */
 export function floorOf(lane: Lane, batch: Batch): number {
   let floor = lane.next < lane.batches.length ? lane.batches[lane.next]!.number : batch.number
   if (lane.late.size > 0) for (const number of lane.late.keys()) floor = Math.min(floor, number)
@@ -174,15 +174,18 @@ const FIRST_MS = 100
 const MOST_MS = 800
 
 /**
- * When to ask a peer for an acknowledgement that does not come. Soon at first, then at growing intervals, as the peer may only be
- * slow. Once the peer has acknowledged something, the intervals start anew.
+ * Schedules probes for an overdue ack with exponential backoff, since the peer may just be slow. The backoff resets
+ * when the peer acknowledges something.
  */
 export class AcknowledgementReminder {
   #oldestMs = Number.NaN
   #dueMs = 0
   #gapMs = FIRST_MS
 
-  /** `oldestMs`: when the oldest unacknowledged batch was sent. True: the caller sends a reminder now, and the next one is later. */
+  /**
+   * Returns true if the caller should send a reminder now, and backs off. `oldestMs` is when the oldest unacknowledged
+   * batch was sent.
+   */
   remindIfDue(oldestMs: number, nowMs: number): boolean {
     if (oldestMs !== this.#oldestMs) {
       this.#oldestMs = oldestMs

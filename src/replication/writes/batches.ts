@@ -1,16 +1,17 @@
 /**
- * Batches [Machine]: effects on their way to the other owners.
+ * Batches effects and replicates them to the other owners.
  *
- * The effects of one round of the event loop are collected per group (one set of owners) and leave as one frame to each
- * owner. Peers acknowledge cumulatively, "all batches up to n", and name what they refused. So a round costs a handful
- * of bytes to confirm, however many writes it holds.
+ * The effects of one event loop iteration are collected per group (set of owners) and sent to each owner as one frame.
+ * Peers acknowledge cumulatively ("all batches up to n") and list what they refused, so an ack costs a few bytes
+ * however many writes it covers.
  *
  *   commands -> writerFor(slot) -> batch of the group --flush--> peer a  <- ack n
  *                                                     \--------> peer b  <- ack n
  *
- * Numbers count per node and skip for each peer, so a frame names the batch sent before it on the same link; the first
- * names 0. Where no acknowledgement comes, an empty frame follows: it reveals lost batches, and is acknowledged.
- * Effects that a peer did not get, or did not confirm before its link ended, go to `onMissed`: a hint will follow.
+ * Batch numbers are per node, so each peer sees gaps. Every frame therefore carries the number of the previous batch on
+ * the same link (0 for the first). If an ack is overdue, an empty frame is sent to reveal lost batches and elicit one.
+ * Effects that a peer did not receive, or did not acknowledge before its link closed, go to `onMissed` for hinted
+ * handoff.
  */
 
 import { Spares } from '../../../resp/index.ts'
@@ -25,81 +26,80 @@ import type { Acknowledgement, Refusal } from './received-batches.ts'
 import type { Barrier } from './reply-barrier.ts'
 
 const SPARE_WRITERS_MAX = 64
-/** Each time this many more batches have left, the confirmed ones are dropped from the unconfirmed list. */
+/** Committed batches are pruned from the uncommitted list whenever its length reaches a multiple of this. */
 const CONFIRMED_KEPT = 256
 const NO_BATCHES: readonly Batch[] = []
 
-/** Valid during the call. */
+/** Reused, and valid only during the `sendEffects` call. */
 export interface EffectFrame {
   number: number
   previous: number
   floor: number
-  /** A reply waits for confirmations. */
+  /** A reply is waiting for acks of this batch. */
   isAwaited: boolean
-  /** A reply waits for this peer's confirmation. Other peers may get the frame a moment later, together with more. */
+  /** A reply is waiting for this peer's ack. Frames to other peers may be delayed briefly and coalesced. */
   isUrgent: boolean
   bytes: Buffer
   length: number
-  /** Bytes of marks behind the effects (atomic/tail-codec.ts). */
+  /** Length of the tail marks that follow the effects (atomic/tail-codec.ts). */
   marksLength: number
-  /** All holders of leases, except this peer, have the batches up to this one. */
+  /** All lease holders other than this peer have the batches up to this one. */
   stable: number
 }
 
-/** Marks the batches that replicas must apply as a whole (atomic/primary-tails.ts). */
+/** Marks the batches that replicas must apply atomically (atomic/primary-tails.ts). */
 export interface BatchMarker {
   /** Reads the latest effects of the open batches. */
   update(): void
-  /** The batch is about to leave: writes its marks behind the effects. */
+  /** Appends the batch's marks after its effects, just before it is sent. */
   mark(batch: Batch): void
 }
 
-/** The replicas that answer reads (leases/granted-leases.ts). */
+/** The replicas that serve reads under a lease (leases/granted-leases.ts). */
 export interface LeaseHolders {
-  /** By slot: its last batch. */
+  /** Last batch number per slot. */
   readonly batchOf: Float64Array
-  /** This frame is about to leave. True: the peer holds a lease, and a reply waits for its acknowledgement. */
+  /** Called before a frame is sent. Returns true if the peer holds a lease and a reply is waiting for its ack. */
   awaits(peerId: string, number: number): boolean
-  /** `sending`: the batch that is leaving now. */
+  /** Returns the stable batch number to report to this peer. `sending` is the batch currently being sent. */
   stableFor(peerId: string, sending?: number): number
   onAcknowledged(peerId: string, upTo: number): void
   revoke(peerId: string): void
 }
 
-/** The log of a node with a disk (disk/write-ahead-log.ts). */
+/** The write-ahead log, if persistence is enabled (disk/write-ahead-log.ts). */
 export interface BatchLog {
-  /** The record that holds all changes so far, and the last one that counts as stored. */
+  /** The LSN that covers all changes so far, and the last LSN considered durable. */
   readonly ticket: number
   readonly confirmed: number
-  /** The open batches are about to leave. */
+  /** Called just before the open batches are sent. */
   copyEffects(): void
   onChanged(): void
   whenConfirmed(run: () => void): void
 }
 
-/** What the batches send and report. */
 export interface BatchPorts extends Pick<Clock, 'monotonicMs'> {
   marker?(): BatchMarker
-  /** Sends a frame of effects; false: it was not sent. Batches below `floor` await no acknowledgement any more. */
+  /** Returns false if the frame was not sent. Batches below `frame.floor` no longer need an ack. */
   sendEffects(peerId: string, frame: EffectFrame): boolean
   /** The peer refused to apply this effect. */
   onRefused(peerId: string, refusal: Refusal): void
   /** These effects did not reach the peer, or it is unknown whether they did. */
   onMissed(peerId: string, bytes: Buffer, length: number): void
-  /** Too few peers will confirm these effects: confirm the writes another way, or report the outcome as open. */
+  /** Too few peers will ack these effects. The handler must commit the writes another way or report an unknown outcome. */
   onUnconfirmed(barriers: readonly Barrier[], bytes: Buffer, length: number, deadlineMs: number): void
-  /** No quorum will confirm these effects as they are, whether a reply waits for them or not. */
+  /** These effects will never reach a quorum as sent. Called whether or not a reply is waiting. */
   onLost(bytes: Buffer, length: number): void
-  /** There is something to flush at the end of this round of the event loop. */
+  /** Schedules a flush at the end of this event loop iteration. */
   wake(): void
-  /** Frames that wait to be sent together with others leave now. */
+  /** Immediately sends any frames that were delayed for coalescing. */
   hurry(): void
 }
 
 interface BatchLimits {
-  /** A write not confirmed after this long is reported as unconfirmed. */
+  /** A write not committed within this time is reported with an unknown outcome. */
   confirmMs: number
-  /** Bytes sent to one peer and not acknowledged; beyond, the peer gets hints instead. */
+  /** Limit on unacknowledged bytes per peer. Beyond it, the peer gets hints instead. */
   unconfirmedBytesMax: number
 }
 
@@ -126,12 +126,12 @@ export class Batches {
   readonly #ports: BatchPorts
   readonly #lanes = new Map<string, Lane>()
   readonly #waiting: Batch[] = []
-  /** Batches that no quorum had confirmed at the last check, in the order they left. */
+  /** Batches that were uncommitted at the last check, in send order. */
   readonly #unconfirmed: Batch[] = []
   readonly #spares = new Spares(SPARE_WRITERS_MAX, () => new ByteWriter())
   #groups: readonly Group[] = []
   #groupOf: Uint16Array = new Uint16Array(16384)
-  /** The open batch of each group, in this round. */
+  /** Each group's open batch in this event loop iteration. */
   #open: (Batch | null)[] = []
   readonly #openGroups: number[] = []
   #touched: Batch[] = []
@@ -156,7 +156,7 @@ export class Batches {
     this.limits = limits
   }
 
-  /** Batches sent and not yet confirmed, refused or missed by every peer. */
+  /** Number of sent batches for which some peer is still outstanding. */
   get waitingCount(): number {
     return this.#waiting.length
   }
@@ -169,36 +169,36 @@ export class Batches {
     return this.#lastSent
   }
 
-  /** Of the latest batch, which may still be open. */
+  /** Number of the latest batch, which may still be open. */
   get lastNumber(): number {
     return this.#last
   }
 
-  /** The last frame that was meant for this peer on its present link; 0: none. */
+  /** Number of the last frame addressed to this peer on its current link, or 0 if none. */
   lastTo(peerId: string): number {
     return this.#lanes.get(peerId)?.last ?? 0
   }
 
-  /** Has the peer yet to reply to a batch up to this one? */
+  /** Whether any batch up to `number` is still awaiting this peer's reply. */
   awaits(peerId: string, number: number): boolean {
     const lane = this.#lanes.get(peerId)
     if (lane === undefined) return false
     return Math.min(lane.batches[lane.next]?.number ?? number + 1, ...lane.late.keys()) <= number
   }
 
-  /** By group: the batch of this round. */
+  /** The open batch of each group. */
   get open(): readonly (Batch | null)[] {
     return this.#open
   }
 
-  /** Bytes that the slowest peer has yet to confirm. */
+  /** Unacknowledged bytes of the slowest peer. */
   get unconfirmedBytes(): number {
     let bytes = 0
     for (const lane of this.#lanes.values()) bytes = Math.max(bytes, lane.bytes)
     return bytes
   }
 
-  /** The owners have changed: open batches still leave to the old ones. */
+  /** Handles an ownership change. Open batches are first sent to the old owners. */
   onGroups(groups: readonly Group[], groupOf: Uint16Array): void {
     for (const { acksForQuorum, peerIds } of groups)
       if (2 * acksForQuorum < peerIds.length) assertionFailed('A quorum is a majority.', { acksForQuorum })
@@ -208,7 +208,7 @@ export class Batches {
     this.#open = new Array<Batch | null>(groups.length).fill(null)
   }
 
-  /** The batch of this round for the owners of the slot. */
+  /** Gets or creates the open batch for the slot's owner group. */
   openFor(slot: number): Batch {
     const group = this.#groupOf[slot]!
     return this.#open[group] ?? this.#begin(group)
@@ -228,7 +228,10 @@ export class Batches {
     if (touched.length === 0 || touched[touched.length - 1] !== batch) touched.push(batch)
   }
 
-  /** A reply may show any write to the owners of this slot: all batches that no quorum has confirmed yet count as touched. */
+  /**
+   * Marks all uncommitted batches of the slot's owner group as touched, for a reply that may expose any of their
+   * writes.
+   */
   touchUnconfirmed(slot: number): void {
     const number = this.#groupOf[slot]!
     this.#dropConfirmed()
@@ -246,7 +249,10 @@ export class Batches {
     return this.#touched.length > 0
   }
 
-  /** The last touched batch, if this peer's copy of all touched batches and this node's own are a quorum; else 0. Not so with a disk. */
+  /**
+   * Returns the last touched batch if this peer and this node form a quorum for all touched batches, or 0 otherwise.
+   * Always 0 with persistence.
+   */
   lastSharedWith(peerId: string): number {
     if (this.log !== null) return 0
     let last = 0
@@ -257,35 +263,35 @@ export class Batches {
     return last
   }
 
-  /** The barrier waits for the touched batches; `isLast`: no other barrier will. */
+  /** Makes the barrier wait for the touched batches. Pass `isLast` false if another barrier will join them too. */
   joinTouched(barrier: Barrier, isLast = true): void {
     for (const batch of this.#touched) batch.join(barrier)
     if (isLast) empty(this.#touched)
   }
 
-  /** The barrier waits for all unconfirmed batches that were sent, to one group or to all. */
+  /** Makes the barrier wait for all sent but uncommitted batches, optionally of one group only. */
   joinWaiting(barrier: Barrier, group?: Group): void {
-    // A slow owner leaves thousands of batches unanswered that a quorum has confirmed long ago.
+    // Avoid scanning `#waiting` if possible: a slow owner leaves thousands of long-committed batches in it.
     const batches = barrier.wantsAll ? this.#waiting : this.#unconfirmed
     if (!barrier.wantsAll) this.#dropConfirmed()
     for (const batch of batches) if (group === undefined || batch.group === group) batch.join(barrier)
   }
 
-  /** No barrier will wait for the touched batches. */
+  /** Clears the touched batches when no barrier will wait for them. */
   forgetTouched(): void {
     empty(this.#touched)
   }
 
   /**
-   * All nodes flush a database one after the other, and this node is next. Owners that have already flushed refuse this
-   * node's earlier writes. Such a refusal counts as a confirmation: the flush deletes these writes anyway. The client
-   * gets its reply to the flush only after this node has flushed, so later writes are not affected.
+   * Called when nodes are flushing a database in sequence and this node is next. Owners that have already flushed
+   * refuse this node's earlier writes. Those refusals count as acks, because the flush deletes the writes anyway. Later
+   * writes are unaffected, since the client gets its reply only after this node has flushed.
    */
   expectFlush(forMs: number): void {
     this.#flushExpectedUntilMs = this.#ports.monotonicMs() + forMs
   }
 
-  /** The end of a round of the event loop: all open batches leave. */
+  /** Sends all open batches. Called at the end of an event loop iteration. */
   flush(): void {
     if (this.#openGroups.length > 0) this.#sendOpen()
     if (!this.#isUrgent) return
@@ -306,12 +312,15 @@ export class Batches {
     empty(this.#openGroups)
   }
 
-  /** At the next flush all owners get their frames at once: another node's next command builds on these effects. */
+  /**
+   * Makes the next flush send to all owners without delay, because another node's next command depends on these
+   * effects.
+   */
   hurry(): void {
     this.#isUrgent = true
   }
 
-  /** The peer has applied all batches up to a number, except those it names. */
+  /** Handles a cumulative ack: the peer has applied all batches up to a number, apart from the listed exceptions. */
   onAcknowledged(peerId: string, acknowledgement: Acknowledgement): void {
     this.counters.acknowledgements++
     const lane = this.#lanes.get(peerId)
@@ -344,7 +353,7 @@ export class Batches {
     this.#dropFinished()
   }
 
-  /** The link to the peer has ended: its unconfirmed batches may or may not have arrived. */
+  /** Handles a closed link. The peer's unacknowledged batches may or may not have arrived. */
   onPeerGone(peerId: string): void {
     const lane = this.#lanes.get(peerId)
     if (lane === undefined) return
@@ -375,11 +384,11 @@ export class Batches {
     this.counters.reminders++
   }
 
-  /** Sends an empty frame, which the peer acknowledges at once. */
+  /** Sends an empty frame, which the peer acknowledges immediately. */
   remindNow(peerId: string): void {
     const lane = this.#laneOf(peerId)
     const oldest = lane.batches[lane.next]
-    // A reminder has a higher number than an open batch. Its acknowledgement would confirm that batch before it has arrived.
+    // A reminder would be numbered above any open batch, so its ack would cover that batch before it arrived.
     if (oldest === undefined || this.#openGroups.length > 0) return
     const frame = this.#frame
     frame.number = this.#lastSent = ++this.#last
@@ -438,7 +447,7 @@ export class Batches {
         lane.bytes += length
         lane.last = batch.number
       } else {
-        // The next frame names this batch, so the peer learns that its copy has a hole.
+        // The next frame cites this batch as its predecessor, so the peer detects the gap.
         if (lane.last !== 0) lane.last = batch.number
         this.holders?.revoke(peerId)
         this.#miss(peerId, batch)
@@ -447,7 +456,7 @@ export class Batches {
     if (batch.hasAllReplies) return this.#recycle(batch)
     if (this.log !== null) this.#awaitLog(this.log, batch)
     this.#waiting.push(batch)
-    // Mostly the batch before is confirmed by now. Kept here, it would outlive collections of young objects.
+    // The previous batch is usually committed by now. Drop it so that it does not survive young-generation GCs.
     while (this.#unconfirmed.at(-1)?.isInQuestion === false) this.#unconfirmed.pop()
     this.#unconfirmed.push(batch)
     if (this.#unconfirmed.length % CONFIRMED_KEPT === 0) this.#dropConfirmed()
@@ -456,7 +465,7 @@ export class Batches {
   #awaitLog(log: BatchLog, batch: Batch): void {
     const isLogged = log.ticket <= log.confirmed
     if (isLogged && batch.group.acksForQuorum > 0) return batch.onLogged()
-    // No barrier may open within this call, while other batches of the round have not left.
+    // No barrier may be released synchronously here, because other open batches have not been sent yet.
     if (isLogged) log.onChanged()
     log.whenConfirmed(() => {
       batch.onLogged()
@@ -466,8 +475,8 @@ export class Batches {
   }
 
   /**
-   * Is this peer one of the few whose confirmations make a quorum? The peers that acknowledged the latest batches are
-   * chosen: a peer that falls silent soon drops behind. All others get everything a moment later anyway.
+   * Whether this peer belongs to the fastest quorum. Peers are ranked by their latest ack, so an unresponsive one soon
+   * drops out. The others receive everything slightly later anyway.
    */
   #isQuick(peerId: string, { acksForQuorum, peerIds }: Group): boolean {
     const { acknowledged } = this.#laneOf(peerId)
@@ -525,7 +534,7 @@ export class Batches {
     this.#ports.onUnconfirmed(unconfirmed, bytes, length, this.#deadlineOf(batch))
   }
 
-  /** Until when barriers wait for this batch. Long batches get more time, for the transfer. */
+  /** Deadline for barriers waiting on this batch. Large batches get extra transfer time. */
   #deadlineOf(batch: Batch): number {
     return batch.sentMs + this.limits.confirmMs + Math.floor(batch.writer.length / slowestBytesPerMs)
   }

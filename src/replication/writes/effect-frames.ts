@@ -1,10 +1,11 @@
 /**
- * Effect frames [Machine]: the frames that replicate writes, in both directions.
+ * Sends and receives the frames that replicate writes.
  *
  *   primary   batches.ts -> `effects` -> replica   applies the batch (replica.ts)
- *             batches.ts <- `acknowledge` <-       at the end of the round, or later if no reply waits for it
+ *             batches.ts <- `acknowledge` <-       at the end of the loop iteration, or later if no reply waits
  *
- * Only a batch with marks, or one behind a batch that waits, takes the longer way through atomic/replica-tails.ts.
+ * Only batches that have tail marks, or that arrive behind a queued batch, take the slow path through
+ * atomic/replica-tails.ts.
  */
 
 import type { Replay } from '../../commands/replay.ts'
@@ -37,7 +38,7 @@ export interface EffectFramesParts extends OwnerContext {
   readonly eviction: Eviction
 }
 
-/** The parts that need the batches or the replica, and are therefore created later. They are not read before the first write. */
+/** Components that depend on the batches or the replica and so are created later. Not accessed before the first write. */
 export interface WriteListeners {
   readonly hints: Hints
   readonly unconfirmed: UnconfirmedWrites
@@ -50,22 +51,25 @@ export interface WriteListeners {
   } | null
 }
 
-/** What batches have to do with uncommitted writes of several keys (atomic/atomic-writes.ts). */
+/** Hooks that keep uncommitted multi-key writes atomic during replication (atomic/atomic-writes.ts). */
 export interface BatchHooks {
   readonly marker: BatchMarker
-  /** Does an earlier batch of this primary wait for its tail? */
+  /** Whether an earlier batch from this primary is waiting for its tail. */
   isWaiting(sender: string): boolean
-  /** Calls `apply` or `lose`, now or later. The marks lie behind the effects. The bytes are used during the call only. */
+  /** Calls `apply` or `reportLost`, now or later. The marks follow the effects. Does not retain the buffer. */
   onBatch(batch: ArrivedBatch, marksEnd: number): void
   /** An effect is about to be applied. */
   onEffect(slot: number, term: number): void
-  /** Has `onEffect` seen this term, while all slots are together? */
+  /** In single-primary mode, whether `onEffect` has already seen this term. */
   hasServed(term: number): boolean
   /** A batch is lost, or was not applied in full. */
   onGap(): void
 }
 
-/** Effects and acknowledgements that no client waits for leave with the next frame to the peer, or after this time. */
+/**
+ * Effects and acks that no client is waiting for are piggybacked on the next frame to the peer, or sent after this
+ * delay.
+ */
 const FLUSH_DELAY_MS = 5
 const PULL_DEADLINE_MS = 1500
 
@@ -76,7 +80,7 @@ export class EffectFrames {
   readonly #listeners: WriteListeners
   readonly #names = new ByteWriter()
   readonly #exceptions = new ByteWriter()
-  /** Lists, because a Set allocates its table again when it is emptied. */
+  /** Peers to ack at the next flush. These are arrays because clearing a Set reallocates its table. */
   readonly #owed: string[] = []
   /** Peers with delayed output: acknowledgements not yet written, and (`#unsent`) effects queued on their links. */
   readonly #owedLater: string[] = []
@@ -84,7 +88,7 @@ export class EffectFrames {
   /** By sender: the latest acknowledgement that waits for the disk. */
   readonly #deferred = new Map<string, { readonly ticket: number }>()
   #hasTimer = false
-  /** Of the batch that is being applied. */
+  /** State of the batch being applied. */
   #sender = ''
   #isRefused: ((slot: number) => boolean) | null = null
 
@@ -122,7 +126,7 @@ export class EffectFrames {
 
   #onEffects(sender: string, { bytes, end: marksEnd, fields, start }: Arrival): void {
     const end = start + (fields[4] as number)
-    // A malformed batch is left out: the next one reveals it as lost.
+    // Skip a malformed batch. The next one reveals the gap.
     if (end > marksEnd) return
     const batch = {
       sender,
@@ -147,7 +151,10 @@ export class EffectFrames {
     return true
   }
 
-  /** The term under which `#admit` would admit the sender to any slot and change nothing; 0: there is none. */
+  /**
+   * Returns the term under which `#admit` would accept the sender for every slot without side effects, or 0 if there is
+   * none.
+   */
   admittedTermOf(sender: string): number {
     const { claims, roles } = this.#parts
     if (!roles.isTogether || !roles.ownsAll || roles.roles[0] !== ELSEWHERE) return 0
@@ -155,7 +162,7 @@ export class EffectFrames {
     return this.#listeners.atomic.hasServed(term) ? term : 0
   }
 
-  /** Applies and acknowledges the batch. Its effects in the slots for which `isRefused` holds are outranked. */
+  /** Applies and acknowledges the batch. Effects in slots matching `isRefused` are refused as `outranked`. */
   apply(batch: ArrivedBatch, isRefused: ((slot: number) => boolean) | null): void {
     const { atomic, tracer } = this.#listeners
     this.#sender = batch.sender
@@ -178,23 +185,26 @@ export class EffectFrames {
     else this.#oweLater(batch.sender)
   }
 
-  /** Acknowledges the batch as lost. */
+  /** Reports the batch as lost in the next ack. */
   lose(batch: ArrivedBatch): void {
     this.#listeners.atomic.onGap()
     this.replica.onLost(batch)
     this.#owe(batch.sender)
   }
 
-  /** A replica refused an effect of this node: it knows something newer, or it lacks the version that the effect builds on. */
+  /**
+   * Handles a replica's refusal of an effect, typically because it has a newer version or lacks the effect's base
+   * version.
+   */
   onRefused(peerId: string, { database, key, reason, slot }: Refusal): void {
     if (reason === 'full') return void this.#parts.eviction.relieve()
     if (slot < 0 || reason === 'skewed') return
-    // Keep a hint in any case: it sends the entry as it is by then, and the newer version wins.
+    // A hint is always safe: it sends the entry's state at replay time, and the newer version wins.
     this.#listeners.hints.rememberKey(peerId, database, key)
     if (reason !== 'gap') this.#parts.roles.demote(slot)
   }
 
-  /** An effect builds on a version that this replica lacks: fetch the whole entry from the node that made the effect. */
+  /** Fetches the full entry from the sender of an effect whose base version this replica lacks. */
   #pull(owner: string, database: number, key: Buffer): void {
     const { clock, peers } = this.#parts
     const names = this.#names
@@ -206,7 +216,7 @@ export class EffectFrames {
     peers.request(owner, verbs.read, fields, names.bytes, PULL_DEADLINE_MS, done, 0, names.length)
   }
 
-  /** Called at the end of each round of the event loop. */
+  /** Called at the end of each event loop iteration. */
   flush(): void {
     this.batches.flush()
     for (const sender of this.#owedLater) if (this.#isWritingTo(sender)) addOnce(this.#owed, sender)
@@ -240,7 +250,7 @@ export class EffectFrames {
     this.#scheduleFlush()
   }
 
-  /** Starts the timer that sends delayed effects and acknowledgements on their own. */
+  /** Starts the timer that sends delayed effects and acks if no other frame carries them. */
   #scheduleFlush(): void {
     if (this.#hasTimer) return
     this.#hasTimer = true
@@ -259,7 +269,7 @@ export class EffectFrames {
     empty(this.#unsent)
   }
 
-  /** True if this round sends something to the peer. Delayed effects on its link do not count. */
+  /** Whether this event loop iteration sends anything to the peer, not counting delayed effects. */
   #isWritingTo(peerId: string): boolean {
     return !this.#unsent.includes(peerId) && (this.#parts.pool.to(peerId)?.queuedBytes ?? 0) > 0
   }
@@ -272,7 +282,10 @@ export class EffectFrames {
     else this.#defer(log, sender, acknowledgement)
   }
 
-  /** One acknowledgement for each sync is enough. It is void on another link, where the numbers may be those of another process. */
+  /**
+   * Defers the ack until the WAL is synced, with one ack per sync. The ack is dropped if the link has changed, because
+   * batch numbers may then belong to another process.
+   */
   #defer(log: BatchLog, sender: string, acknowledgement: Acknowledgement): void {
     const { pool } = this.#parts
     const deferred = { acknowledgement, ticket: log.ticket, link: pool.to(sender) }
@@ -297,7 +310,7 @@ function addOnce(ids: string[], id: string): void {
   if (!ids.includes(id)) ids.push(id)
 }
 
-/** The last id takes its place. */
+/** Swap-removes the ID, without preserving order. */
 function removeFrom(ids: string[], id: string): void {
   const at = ids.indexOf(id)
   if (at === -1) return

@@ -1,5 +1,5 @@
 /**
- * Effect reader [Machine]: reads the key and the versions of each effect in some bytes (effect-log.ts), without applying it.
+ * Iterates over encoded effects (effect-log.ts), reading each key and version without applying the effect.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { ByteReader } from '../../store/byte-writer.ts'
@@ -20,7 +20,7 @@ export class EffectReader {
   database = 0
   version = 0
   term = 0
-  /** Position of the effect in the bytes, and of its key. */
+  /** Byte ranges of the current effect and its key. */
   start = 0
   end = 0
   keyStart = 0
@@ -40,7 +40,7 @@ export class EffectReader {
     return this.#name
   }
 
-  /** Of a TAKE effect. */
+  /** The source key of a TAKE effect. */
   get origin(): Origin {
     const input = new ByteReader(this.bytes, this.keyEnd, this.end)
     input.sized()
@@ -62,7 +62,7 @@ export class EffectReader {
     return true
   }
 
-  /** False at the end. For effects that this node has recorded itself: malformed ones are a bug, and it throws. */
+  /** Like `read`, but throws on malformed input. Use it for locally recorded effects, where that indicates a bug. */
   next(): boolean {
     if (this.read()) return true
     if (this.isBroken) assertionFailed('The effects of this node are well-formed.', { start: this.start })
@@ -74,7 +74,7 @@ export class EffectReader {
     this.next()
   }
 
-  /** False at the end, and at malformed bytes: then `isBroken` is set. */
+  /** Advances to the next effect. Returns false at the end or on malformed input, which also sets `isBroken`. */
   read(): boolean {
     const input = this.#input
     if (input.isAtEnd) return false

@@ -1,13 +1,13 @@
 /**
- * Entry transfer [Rule]: whole entries and removals as bytes, for owners that missed effects. They travel in replies to
- * pulls, in hints, slot recovery and repair. Each is an effect without a base version, PUT or REMOVE (effect-log.ts),
- * so replicas take them by the same rule as all effects. No bytes at all mean: nothing is known of the key.
+ * Encodes full entries and removals for owners that missed effects. Used by pulls, hints, slot recovery and repair.
+ * Each is a PUT or REMOVE effect without a base version (effect-log.ts), so replicas apply it under the usual conflict
+ * rule. An empty encoding means that the key is unknown.
  *
- * Before entries, owners compare lists of versions, in the order of the lister's index and so in pages:
+ * Before transferring entries, owners compare version lists, which are paged in the sender's index order:
  *
  *   { u8 1 = entry, 0 = removal | u8 database | f64 version | u32 term | u32 length | key }*
  *
- * An entry that has expired, but is not removed yet, is sent and listed as its tombstone.
+ * An expired entry that has not been removed yet is sent and listed as a tombstone.
  */
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { EFFECT_PUT, EFFECT_REMOVE, EffectHeader } from '../../store/effects/effect-header.ts'
@@ -18,7 +18,10 @@ import { writeEntry } from '../../store/entry-codec.ts'
 import type { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 
-/** Writes the entry or removal of the key that `keyState` has looked up; false: nothing is known or written. */
+/**
+ * Writes the entry or removal for the key looked up in `keyState`. Returns false, writing nothing, if the key is
+ * unknown.
+ */
 export function writeKeyState(
   space: Keyspace,
   keyState: KeyState,
@@ -41,7 +44,7 @@ export function writeKeyState(
 
 export function writeLiving(space: Keyspace, ref: number, out: ByteWriter): void {
   const entries = space.entries
-  // The base stays 0: this effect builds on no version.
+  // The base stays 0, because a full entry has no base version.
   head.version = entries.versionOf(ref)
   head.term = entries.termOf(ref)
   if (writePlainPut(space.arena, ref, head, out)) return
@@ -53,7 +56,7 @@ export function writeLiving(space: Keyspace, ref: number, out: ByteWriter): void
   out.endSized(mark)
 }
 
-/** Writes the removal of the key of an entry, or of a tombstone, under the version that it has. */
+/** Writes a removal for an entry's or tombstone's key, at its current version. */
 export function writeRemovalOf(entries: Entries, ref: number, expiredMs: number, out: ByteWriter): void {
   const start = entries.keyStart(ref)
   const end = start + entries.keyLength(ref)
@@ -61,7 +64,7 @@ export function writeRemovalOf(entries: Entries, ref: number, expiredMs: number,
   writeRemoval(entries.databaseOf(ref), entries.keyBuffer(ref), start, end, version, term, out, expiredMs)
 }
 
-/** Takes back the entry written from `start` on, and counts it, if no frame could carry it. True: the entry was dropped. */
+/** Truncates and counts the entry written at `start` if it is too large for a frame. Returns true if it was dropped. */
 export function dropIfOversized(
   out: ByteWriter,
   start: number,
@@ -74,7 +77,7 @@ export function dropIfOversized(
   return true
 }
 
-/** A string that this node does not store, with the version and term another node gave it. */
+/** Encodes a string entry that is not stored on this node, with the version and term assigned by another node. */
 export function writeStringEntry(
   database: number,
   key: Uint8Array,
@@ -94,7 +97,10 @@ export function writeStringEntry(
   out.endSized(mark)
 }
 
-/** `expiredMs`: the key was not deleted but expired then, so its tombstone is kept for a short time only. */
+/**
+ * A nonzero `expiredMs` means that the key expired at that time rather than being deleted, so its tombstone is
+ * short-lived.
+ */
 export function writeRemoval(
   database: number,
   key: Uint8Array,
@@ -123,7 +129,7 @@ function writeHead(
   term: number,
   out: ByteWriter,
 ): void {
-  // The base stays 0: this effect builds on no version.
+  // The base stays 0, because this effect has no base version.
   head.verb = verb
   head.database = database
   head.argumentCount = count
@@ -132,7 +138,7 @@ function writeHead(
   head.write(out)
 }
 
-/** Lists about `countMax` entries of a slot from `fromHash` on; returns the hash to go on from, 0 at the end. */
+/** Lists about `countMax` entries of a slot, starting at `fromHash`. Returns the next hash, or 0 at the end. */
 export function listEntries(
   space: Keyspace,
   slot: number,
@@ -149,7 +155,7 @@ export function listEntries(
   return next
 }
 
-/** The same for removals. */
+/** Like `listEntries`, for tombstones. */
 export function listRemovals(
   space: Keyspace,
   slot: number,
@@ -165,7 +171,7 @@ export function listRemovals(
   return next
 }
 
-/** One entry, or one removal, of a list of versions. */
+/** Appends one entry or removal to a version list. */
 export function listOne(entries: Entries, ref: number, isEntry: boolean, out: ByteWriter): void {
   const start = entries.keyStart(ref)
   out.u8(isEntry ? 1 : 0)
@@ -220,14 +226,17 @@ export class VersionList {
     out.raw(this.bytes, this.#rowStart, this.end)
   }
 
-  /** Is the lister's version newer than this node's? Then the entry must be pulled. */
+  /** Whether the listed version is newer than the local one and must be pulled. */
   isNewerThanHere(keyState: KeyState): boolean {
     keyState.look(this.database, this.bytes, this.start, this.end)
     const { term, version } = this
     return keyState.isOlderThan(version, term) || (!this.isEntry && keyState.isExpiredBy(version, term))
   }
 
-  /** Is the lister's version older than this node's, or has it expired here? Then the lister must be sent what is here. */
+  /**
+   * Whether the listed version is older than the local one or has expired locally, so that the local state must be
+   * pushed.
+   */
   isOlderThanHere(keyState: KeyState): boolean {
     keyState.look(this.database, this.bytes, this.start, this.end)
     if (keyState.isNewerThan(this.version, this.term)) return true

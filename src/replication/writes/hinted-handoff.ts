@@ -1,12 +1,12 @@
 /**
- * Hinted handoff [Machine]: remembers which keys absent owners have missed. A hint names the key, not the effect. When
- * the owner is back, it is sent what is stored under the key by then, entry or removal. So a hint never brings back old
- * data, and a key that changes a thousand times is one hint.
+ * Implements hinted handoff for writes that unreachable owners have missed. A hint records the key, not the effect.
+ * When the owner returns, it is sent the key's current entry or tombstone. A hint therefore never resurrects old data,
+ * and a key that changes a thousand times needs only one.
  *
- *   effects that did not arrive -> keys, each once -> owner is back -> a portion, its reply, the next portion
+ *   undelivered effects -> deduplicated keys -> owner returns -> replayed one batch at a time
  *
- * Hints beyond the limits, or past their time, are dropped. The owner then needs a repair (its slots are compared),
- * once it is back and has received the hints that are left.
+ * Hints that exceed the limits or their TTL are dropped. The owner then needs a repair (a comparison of its slots)
+ * after it has returned and received the remaining hints.
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { MeshContext } from '../ownership/context.ts'
@@ -15,22 +15,22 @@ import { EffectReader } from './effect-reader.ts'
 import type { TransferResult, Transfers } from './transfers.ts'
 
 export interface HintLimits {
-  /** False: no hints are kept for an absent owner, and its slots are compared when it is back. */
+  /** If false, no hints are kept for an unreachable owner, and its slots are compared when it returns. */
   isOn: boolean
-  /** Per owner. At full load, a node misses about a million keys in the longest absence it should have. */
+  /** At full load, a node misses about a million keys during the longest expected outage. */
   countPerPeerMax: number
   bytesPerPeerMax: number
-  /** For all owners together: hints are memory that maxmemory does not count. */
+  /** Totals across all owners. Hint memory does not count toward maxmemory. */
   countMax: number
   bytesMax: number
   /**
-   * Since the owner's first hint. Must be less than the time to live of tombstones: a removal whose tombstone is purged
-   * cannot be sent any more.
+   * Measured from the owner's first hint. Must be less than the tombstone TTL, because a removal cannot be sent once
+   * its tombstone is purged.
    */
   ttlMs: number
-  /** Keys in one portion. */
+  /** Keys per replay batch. */
   portionKeys: number
-  /** Sent to one owner at most between two ticks, so that its return does not slow down the clients' requests. */
+  /** Replay rate limit per owner, so that its return does not slow down client requests. */
   bytesPerTick: number
   keysPerTick: number
 }
@@ -47,11 +47,11 @@ const HINT_LIMITS: HintLimits = {
   keysPerTick: 16_384,
 }
 
-/** Memory that a name needs beside its characters: string, set entry. */
+/** Memory per hint in addition to the key's characters: the string header and the Set entry. */
 export const HINT_OVERHEAD_BYTES = 64
 
 export interface HintPorts extends MeshContext {
-  /** The owner has received all hints, but some were dropped: compare its slots. `done(false)`: try again later. */
+  /** Compares the owner's slots after replay if some hints were dropped. `done(false)` causes a later retry. */
   repair(peerId: string, done: (isDone: boolean) => void): void
 }
 
@@ -70,16 +70,16 @@ export interface HintCounters {
   hintedDropped: number
 }
 
-/** What one owner has missed. */
+/** The hints for one owner. */
 interface Absence {
   readonly peerId: string
   readonly names: Set<string>
   readonly counters: HintCounters
   bytes: number
-  /** When the first hint was added since there were none. */
+  /** When the queue last became non-empty. */
   sinceMs: number
   isUp: boolean
-  /** Names sent and not yet acknowledged; still counted. */
+  /** Key names sent but not yet acknowledged. They still count toward the limits. */
   portion: string[]
   keysLeft: number
   bytesLeft: number
@@ -106,7 +106,7 @@ export class Hints {
     this.limits = limits
   }
 
-  /** These effects did not reach the owner, or it is unknown whether they did. */
+  /** Records hints for effects that did not, or may not have, reached the owner. */
   remember(peerId: string, bytes: Buffer, length: number): void {
     const absence = this.#absenceOf(peerId)
     const effects = new EffectReader(bytes, length)
@@ -116,7 +116,7 @@ export class Hints {
     this.#replay(absence)
   }
 
-  /** The same for a single key. */
+  /** Records a hint for a single key. */
   rememberKey(peerId: string, database: number, key: Buffer): void {
     const absence = this.#absenceOf(peerId)
     this.#add(absence, nameOf(database, key, 0, key.length))
@@ -133,7 +133,7 @@ export class Hints {
     this.#absenceOf(peerId).isUp = false
   }
 
-  /** The owner is no longer a member. */
+  /** Drops the hints of an owner that is no longer a member. */
   forget(peerId: string): void {
     const absence = this.#absences.get(peerId)
     if (absence === undefined) return
@@ -145,7 +145,7 @@ export class Hints {
     return this.#absences.get(peerId)?.needsRepair ?? false
   }
 
-  /** Has the owner missed anything that it was not sent yet? */
+  /** Whether the owner still has hints or a repair outstanding. */
   isBehind(peerId: string): boolean {
     const absence = this.#absences.get(peerId)
     return absence !== undefined && (countOf(absence) > 0 || absence.needsRepair || absence.isRepairing)
@@ -167,7 +167,7 @@ export class Hints {
     return rows
   }
 
-  /** `share`: the part of the limits per tick that may be used; less while this node is busy. */
+  /** `share` is the usable fraction of the per-tick limits. It is lower while this node is busy. */
   onTick(nowMs: number, share = 1): void {
     for (const absence of this.#absences.values()) {
       absence.keysLeft = Math.ceil(this.limits.keysPerTick * share)
@@ -231,7 +231,7 @@ export class Hints {
     absence.needsRepair = true
   }
 
-  /** Drops all hints; the portion on its way no longer counts, whatever its outcome. */
+  /** Drops all of the owner's hints. The outcome of an in-flight batch is ignored. */
   #clear(absence: Absence): void {
     this.count -= countOf(absence)
     this.bytes -= absence.bytes
@@ -290,7 +290,10 @@ export class Hints {
     absence.needsRepair = true
   }
 
-  /** The owner did not reply: the next tick, or its return, tries again. A key hinted again meanwhile counts once. */
+  /**
+   * Requeues a failed batch for the next tick or the owner's return. A key that was hinted again in the meantime counts
+   * once.
+   */
   #keep(absence: Absence, portion: readonly string[]): void {
     for (const name of portion) {
       if (!absence.names.has(name)) {

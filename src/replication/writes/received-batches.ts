@@ -1,22 +1,22 @@
 /**
- * Received batches [Machine]: what this replica acknowledges to one sender over one link: the highest batch received,
- * and every exception, so that the sender never counts an effect that is not applied here.
+ * A replica's acknowledgment state for one sender on one link: the highest batch received, plus every exception, so
+ * that the sender never counts an effect that was not applied.
  *
- * Numbers rise but skip (a batch goes only to the owners of its slots), so each batch names the one sent before it. If
- * that one is not here, batches were lost. Exceptions are repeated, as acknowledgements may be lost too, until the
- * sender's `floor` says that it awaits nothing older. Beyond the limit exceptions get coarser: whole batches count as
- * lost, never the other way round.
+ * Batch numbers increase but have gaps (a batch goes only to the owners of its slots), so each batch carries its
+ * predecessor's number. If the predecessor is missing, batches were lost. Acks can be lost too, so exceptions are
+ * repeated until the sender's `floor` passes them. Beyond the limit, exceptions are coarsened conservatively: whole
+ * batches are reported as lost, but a lost one is never reported as applied.
  */
 import { assertionFailed } from '../../assertion.ts'
 
-/** `flushed`: this replica has emptied the database up to a later version. */
+/** `flushed` means that this replica has flushed the database at a later version. */
 export type RefusalReason = 'gap' | 'ahead' | 'outranked' | 'skewed' | 'broken' | 'full' | 'late' | 'flushed'
 
 export interface Refusal {
   batch: number
   /** Index of the effect in the batch. With `broken`: this effect and all after it. */
   index: number
-  /** -1 and an empty key: the bytes are unreadable. */
+  /** -1, with an empty key, if the effect could not be decoded. */
   slot: number
   database: number
   key: Buffer
@@ -26,7 +26,7 @@ export interface Refusal {
 export interface Acknowledgement {
   /** All batches up to this one are received and applied, except those listed below. 0: none. */
   upTo: number
-  /** Batches with effects that wait for a whole entry; a later acknowledgement reports their outcome. */
+  /** Batches with effects waiting for a full entry. A later ack reports their outcome. */
   waiting: readonly number[]
   refusals: readonly Refusal[]
   /** Batches in (after, upTo] that were sent to this replica have not arrived, or count as lost. */
@@ -45,7 +45,7 @@ export class ReceivedBatches {
   upTo = 0
   #withheldFrom = Number.POSITIVE_INFINITY
   readonly #exceptionsMax: number
-  /** Batch -> number of its effects that wait. */
+  /** Number of waiting effects per batch. */
   readonly #waiting = new Map<number, number>()
   #refusals: Refusal[] = []
   #lost: { after: number; upTo: number }[] = []
@@ -54,7 +54,7 @@ export class ReceivedBatches {
     this.#exceptionsMax = exceptionsMax
   }
 
-  /** False: batches between `previous` and the last one received were lost. */
+  /** Returns false if batches were lost between the last one received and `previous`. */
   onBatch(number: number, previous: number): boolean {
     const isComplete = previous <= this.upTo
     if (!isComplete) this.lose(this.upTo, previous)
@@ -62,7 +62,7 @@ export class ReceivedBatches {
     return isComplete
   }
 
-  /** The sender no longer asks about batches below `floor`. */
+  /** Drops exceptions for batches below `floor`, which the sender no longer tracks. */
   forgetBefore(floor: number): void {
     if (this.#refusals.length !== 0) this.#refusals = this.#refusals.filter(({ batch }) => batch >= floor)
     if (this.#lost.length !== 0) this.#lost = this.#lost.filter(({ upTo }) => upTo >= floor)
@@ -72,7 +72,7 @@ export class ReceivedBatches {
     this.#waiting.set(batch, (this.#waiting.get(batch) ?? 0) + 1)
   }
 
-  /** One effect of the batch no longer waits. */
+  /** Records that one of the batch's effects has stopped waiting. */
   endWait(batch: number): void {
     const left = (this.#waiting.get(batch) ?? 0) - 1
     if (left < 0) assertionFailed('A waiting effect must be resolved only once.', { batch })
@@ -85,7 +85,7 @@ export class ReceivedBatches {
     else this.lose(refusal.batch - 1, refusal.batch)
   }
 
-  /** From this batch on nothing is acknowledged, until `release`. */
+  /** Withholds acks for this and all later batches until `release`. */
   withhold(batch: number): void {
     this.#withheldFrom = Math.min(this.#withheldFrom, batch)
   }
@@ -94,7 +94,7 @@ export class ReceivedBatches {
     this.#withheldFrom = Number.POSITIVE_INFINITY
   }
 
-  /** Would an acknowledgement up to this batch name no exception? */
+  /** Whether everything up to this batch can be acknowledged without exceptions. */
   isWholeUpTo(batch: number): boolean {
     return !this.#hasExceptions && batch <= this.upTo && batch < this.#withheldFrom
   }
@@ -114,7 +114,7 @@ export class ReceivedBatches {
     }
   }
 
-  /** Batches in (after, upTo] count as lost. */
+  /** Marks the batches in (after, upTo] as lost. */
   lose(after: number, upTo: number): void {
     const last = this.#lost.at(-1)
     const isFull = this.#lost.length >= this.#exceptionsMax

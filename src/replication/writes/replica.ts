@@ -1,13 +1,13 @@
 /**
- * Replica [Machine]: applies what other owners send: effects of a primary in batches, and whole entries (pulled,
- * hinted, repaired). Every effect passes the same checks:
+ * Applies data from other owners: batches of effects from a primary, and full entries from pulls, hints and repair.
+ * Every effect passes the same checks:
  *
- *   frame sound? -> sender the primary of the slot? -> version possible? -> clock observes it -> Replay
+ *   well-formed? -> sender is the slot's primary? -> version plausible? -> advance the HLC -> Replay
  *
- * After a gap (the effect builds on a version missing here) the replica asks the sender once for the whole entry. Until
- * the entry arrives the batch counts as waiting; then the sender gets a new acknowledgement. No version is compared with
- * the wall clock (docs/inside/clocks.md): `skewed` refuses only versions and terms that no node can have made. `admit` promises
- * the slot to the sender, if no node with a higher term is its primary.
+ * On a gap (the effect's base version is missing), the replica requests the full entry from the sender once. The batch
+ * is reported as waiting until the entry arrives, and is then acknowledged again. Versions are never compared with the
+ * wall clock (docs/inside/clocks.md): `skewed` refuses only versions and terms that no node could have produced.
+ * `admit` promises the slot to the sender unless it has a primary with a higher term.
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { Replay, ReplayOutcome } from '../../commands/replay.ts'
@@ -33,18 +33,23 @@ import { isDeleted, isPossiblyDeleted } from './zombie-rule.ts'
 
 const NO_KEY = Buffer.alloc(0)
 
-/** What the replica is given, and what it requests and reports. */
 interface ReplicaPorts {
   tails?(): TailHooks
-  /** Ask this owner for the whole entry; exactly one `onPulled` follows, after this call has returned. */
+  /** Requests the full entry from this owner. Must result in exactly one asynchronous `onPulled` call. */
   pull(owner: string, slot: number, database: number, key: Buffer): void
-  /** A whole entry of this term arrives: a node was primary under it. False: the term is impossibly high. */
+  /**
+   * Reports the term of an incoming full entry, which proves that some node was primary in it. Returns false if the
+   * term is implausibly high.
+   */
   noteTerm(slot: number, term: number): boolean
   /** The state of earlier batches has changed: send `acknowledgementFor(sender)` again. */
   acknowledge(sender: string): void
   /** The term that this owner has promised in the slot. Default: 0. */
   promisedTerm?(slot: number): number
-  /** Does this owner know what it has promised in the slot? Only then may it confirm effects. Default: true. */
+  /**
+   * Whether this owner has recovered its promised term for the slot, which it needs before acknowledging effects.
+   * Default: true.
+   */
   isInformed?(slot: number): boolean
   /** Does this node have a complete copy of the slot? Default: false. */
   isComplete?(slot: number): boolean
@@ -62,7 +67,7 @@ export interface EffectBatch {
   readonly number: number
   /** The batch sent to us before this one over the same link; 0: this is the first. */
   readonly previous: number
-  /** The sender awaits nothing about batches below this one. */
+  /** The sender no longer needs acks for batches below this one. */
   readonly floor: number
   /** The effects are `bytes` from `start` to `end`. */
   readonly bytes: Buffer
@@ -71,9 +76,9 @@ export interface EffectBatch {
 }
 
 export interface ApplyResult {
-  /** Effects applied now or before. */
+  /** Number of effects applied, including those that already were. */
   applied: number
-  /** Effects whose whole entry was requested. */
+  /** Number of effects waiting for a full entry. */
   waiting: number
   refusals: Refusal[]
 }
@@ -81,13 +86,13 @@ export interface ApplyResult {
 /** May the sender of a batch be the primary of this slot under this term? */
 type AdmitSender = (slot: number, term: number) => boolean
 
-/** How whole entries come: this node asked for them, one owner sent them unasked, or a quorum is known to hold them. */
+/** Why full entries arrived: this node pulled them, one owner sent them unsolicited, or a quorum is known to hold them. */
 type Origin = 'pulled' | 'sent' | 'confirmed'
 
 export class Replica {
   readonly limits: ReplicaLimits = { exceptionsMax: 1024 }
   readonly pulls = new MissingEntries()
-  /** By slot: the last batch of its primary that has changed it (leases/held-leases.ts). */
+  /** The last batch from the primary that changed each slot (leases/held-leases.ts). */
   readonly batchOf = new Float64Array(SLOT_COUNT)
   readonly counters = {
     applied: 0,
@@ -106,7 +111,7 @@ export class Replica {
   readonly #removal = new ByteWriter()
   readonly #ackDue = new Set<string>()
   readonly #withheld = new WithheldAcknowledgements()
-  /** Slot of the effect read last. */
+  /** Slot of the current effect. */
   #slot = 0
   readonly #scan = new EffectScan()
 
@@ -122,8 +127,9 @@ export class Replica {
   }
 
   /**
-   * Uses the bytes during the call only. Send `acknowledgementFor(batch.sender)` afterwards. `admittedTerm`: this owner knows that
-   * it has promised all slots to the sender under this term, so effects of that term need no look at their slot.
+   * Applies a batch without retaining its buffer. The caller then sends `acknowledgementFor(batch.sender)`. If
+   * `admittedTerm` is nonzero, all slots are promised to the sender under that term, so its effects skip the per-slot
+   * check.
    */
   onEffects(batch: EffectBatch, admit: AdmitSender, nowMs: number, admittedTerm = 0): ApplyResult {
     if (this.#space.forcedVersion !== 0) assertionFailed('A batch is not applied inside another change.')
@@ -160,30 +166,30 @@ export class Replica {
     return result
   }
 
-  /** The batch has arrived, but nothing of it is applied. */
+  /** Records a batch that arrived but was dropped without being applied. */
   onLost(batch: EffectBatch): void {
     const received = this.#receivedFrom(batch)
     received.onBatch(batch.number, batch.previous)
     received.lose(batch.number - 1, batch.number)
   }
 
-  /** The slots for which acknowledgements wait until this owner knows what it has promised there. */
+  /** Slots whose acks are withheld until this owner has recovered its promised term. */
   get withheldSlots(): Iterable<number> {
     return this.#withheld.slots
   }
 
-  /** This owner now knows what it has promised in the slot: it confirms effects under no lower term. */
+  /** Called once the slot's promised term is recovered. Effects with a lower term are not acknowledged. */
   onInformed(slot: number, promisedTerm: number): void {
     this.#withheld.onPromiseKnown(slot, promisedTerm, this.#ackDue)
     this.#sendDueAcks('')
   }
 
-  /** Has this replica applied all that the sender sent up to this batch, and may it confirm that? */
+  /** Whether this replica has applied, and may acknowledge, everything from the sender up to this batch. */
   hasApplied(sender: string, batch: number): boolean {
     return this.#bySender.get(sender)?.isWholeUpTo(batch) ?? false
   }
 
-  /** The last batch that has come from the sender, whatever has become of it. */
+  /** The last batch received from the sender, whether or not it was applied. */
   receivedUpTo(sender: string): number {
     return this.#bySender.get(sender)?.upTo ?? 0
   }
@@ -194,8 +200,8 @@ export class Replica {
   }
 
   /**
-   * Whole entries and removals of any number of keys, from any node. Those older than this node's are skipped, and so are
-   * deleted keys; of those sent unasked, possibly deleted keys are refused (zombie-rule.ts).
+   * Applies full entries and removals from any node. Outdated versions and deleted keys are skipped. In unsolicited
+   * transfers, possibly deleted keys are refused too (zombie-rule.ts).
    */
   onTransfer(bytes: Buffer, nowMs: number, origin: Origin = 'pulled'): ApplyResult {
     const result = this.#takeTransfer(bytes, nowMs, origin)
@@ -204,8 +210,8 @@ export class Replica {
   }
 
   /**
-   * The reply to `pull`: bytes of entry-transfer; empty, if the owner knows nothing of the key (it is deleted there);
-   * null, if there was no reply. An owner that is not ready must not reply.
+   * Handles the reply to `pull`. `bytes` is in entry-transfer format, empty if the key is deleted at the owner, or null
+   * if there was no reply. An owner that is not ready must not reply.
    */
   onPulled(database: number, key: Buffer, bytes: Buffer | null, nowMs: number): void {
     const pull = this.pulls.find(database, key, 0, key.length)
@@ -221,8 +227,8 @@ export class Replica {
   }
 
   /**
-   * Another node has flushed a physical database (-1: all) up to this version. Newer entries stay. False: the version
-   * is impossible.
+   * Applies another node's flush of a physical database (-1 for all) up to this version, keeping newer entries. Returns
+   * false if the version is implausible.
    */
   onFlush(database: number, version: number, nowMs: number): boolean {
     const space = this.#space
@@ -232,7 +238,7 @@ export class Replica {
     return true
   }
 
-  /** A member was removed, or a link to it ended for good. */
+  /** Called when a member is removed or its link is permanently closed. */
   forget(sender: string): void {
     this.#bySender.delete(sender)
   }
@@ -266,7 +272,7 @@ export class Replica {
       if (!admit(slot, term)) return 'outranked'
       if (term < promised) assertionFailed('No effect below a promise is applied.', { slot, term, promised })
     }
-    // Refuses only effects that need memory: removals and earlier expiries free some. Whole entries do not pass here.
+    // Refuse only effects that need memory, since removals and shorter TTLs free it. Full entries bypass this check.
     if (this.#ports.isFull?.() === true && replay.isGrowth) return 'full'
     const reason = this.#applyRead(input.bytes, nowMs)
     if (reason !== 'ahead') return reason
@@ -274,7 +280,10 @@ export class Replica {
     return this.#isContained(input.bytes) ? null : reason
   }
 
-  /** Only one primary writes under a term: a newer entry of that term, brought by a repair, includes this effect. */
+  /**
+   * Each term has a single writer, so a newer entry from the same term (delivered by a repair) already includes this
+   * effect.
+   */
   #isContained(bytes: Buffer): boolean {
     const { database, keyEnd, keyStart, term } = this.#replay
     this.#keyState.look(database, bytes, keyStart, keyEnd)
@@ -293,14 +302,14 @@ export class Replica {
     return null
   }
 
-  /** The effect read last has brought its key to its version: ends the waits for this version and older ones. */
+  /** The current effect advanced its key's version, which resolves the waits for that version and older ones. */
   #heal(bytes: Buffer): void {
     const { database, keyStart, keyEnd, version, term } = this.#replay
     const pull = this.pulls.find(database, bytes, keyStart, keyEnd)
     if (pull !== undefined) this.counters.healed += this.pulls.heal(pull, version, term, this.#ackDue)
   }
 
-  /** Lets the effect read last wait for the whole entry; false: too many effects wait. */
+  /** Makes the current effect wait for the full entry. Returns false if too many effects are waiting. */
   #letWait(batch: EffectBatch, received: ReceivedBatches, index: number): boolean {
     const { database, keyStart, keyEnd, version, term } = this.#replay
     const { sender, bytes } = batch
@@ -407,7 +416,7 @@ export class Replica {
     this.#takeTransfer(this.#removal.bytes.subarray(0, this.#removal.length), nowMs, 'pulled')
   }
 
-  /** After a reply, or none: asks again for an entry that effects still wait for, or refuses these effects. */
+  /** After a pull succeeds or fails, either retries it for the effects still waiting or refuses them. */
   #afterPull(pull: Pull, hasFailed: boolean, nowMs: number): void {
     const keyState = this.#keyState
     this.#space.nowMs = nowMs
@@ -422,7 +431,7 @@ export class Replica {
     }
   }
 
-  /** Acknowledges to all senders whose effects no longer wait, except the one that gets an acknowledgement anyway. */
+  /** Acks all senders whose effects have stopped waiting, apart from `except`, which gets an ack anyway. */
   #sendDueAcks(except: string): void {
     if (this.#ackDue.size === 0) return
     for (const sender of this.#ackDue) if (sender !== except) this.#ports.acknowledge(sender)
@@ -445,7 +454,7 @@ interface Pull {
   readonly database: number
   readonly key: Buffer
   readonly waits: Wait[]
-  /** The peer asked last. */
+  /** The peer most recently queried. */
   source: string
   attempts: number
 }
@@ -457,15 +466,15 @@ interface PullLimits {
 }
 
 /**
- * Keys whose whole entry was requested, because an effect builds on a version this replica lacks, and the effects that wait for
- * it. Each key has one request at a time, however many effects wait. If the reply is too old or does not come, the sender of the
- * latest waiting effect is asked next.
+ * Tracks pulls of full entries caused by missing base versions, and the effects waiting on them. Each key has at most
+ * one request in flight. If the reply is too old or never arrives, the sender of the latest waiting effect is tried
+ * next.
  */
 class MissingEntries {
   readonly limits: PullLimits = { pullsMax: 16384, waitsMax: 262144, attemptsMax: 3 }
-  /** Keys not requested, and effects refused instead of waiting, because there were too many. */
+  /** Pulls and waits rejected because of the limits. */
   readonly counters = { refused: 0 }
-  /** Waiting effects of all keys. */
+  /** Total number of waiting effects. */
   waitCount = 0
   readonly #byName = new Map<string, Pull>()
 
@@ -477,7 +486,7 @@ class MissingEntries {
     return this.#byName.get(nameOf(database, key, start, end))
   }
 
-  /** Opens a pull for a key that has none; null: there are too many. The caller asks `sender`. */
+  /** Opens a pull for a key that has none, or returns null at the limit. The caller sends the request to `sender`. */
   open(sender: string, slot: number, database: number, key: Buffer, start: number, end: number): Pull | null {
     if (this.#byName.size >= this.limits.pullsMax) {
       this.counters.refused++
@@ -499,7 +508,7 @@ class MissingEntries {
     if (this.size === 0 && this.waitCount !== 0) assertionFailed('Each waiting effect has a pull.')
   }
 
-  /** False: too many effects wait already. */
+  /** Returns false if too many effects are already waiting. */
   wait(pull: Pull, wait: Wait): boolean {
     if (this.waitCount >= this.limits.waitsMax) {
       this.counters.refused++
@@ -528,7 +537,7 @@ class MissingEntries {
     return healed
   }
 
-  /** The peer to ask (again) for what still waits; undefined: another try is not worth it. */
+  /** Returns the peer for the next attempt, or undefined if there should be none. */
   nextSource(pull: Pull, hasFailed: boolean): string | undefined {
     const latest = pull.waits.at(-1)?.sender
     if (latest === undefined || pull.attempts >= this.limits.attemptsMax) return undefined
@@ -564,9 +573,9 @@ interface Owed {
 }
 
 /**
- * Acknowledgements that a restarted owner holds back. The owner does not know what it promised before the restart, and must not
- * confirm a primary that was deposed meanwhile. So it applies effects, but acknowledges nothing from the first of them on until
- * it has learned what is promised in all of their slots (claims.ts). One record per slot and primary is enough.
+ * Acks withheld by a restarted owner. It has lost its earlier promises and must not acknowledge a primary that has
+ * since been deposed. It therefore applies effects, but withholds acks from the first one onward until it has recovered
+ * the promised terms of all affected slots (claims.ts). One record per slot and primary is enough.
  */
 class WithheldAcknowledgements {
   readonly #bySlot = new Map<number, Owed[]>()
@@ -588,12 +597,12 @@ class WithheldAcknowledgements {
     received.withhold(batch)
   }
 
-  /** What is promised in the slot is known. Adds the senders that now get an acknowledgement to `ackDue`. */
+  /** Called once the slot's promised term is recovered. Adds the senders that can now be acknowledged to `ackDue`. */
   onPromiseKnown(slot: number, promisedTerm: number, ackDue: Set<string>): void {
     const owed = this.#bySlot.get(slot)
     if (owed === undefined) return
     this.#bySlot.delete(slot)
-    // A deposed primary counts all its batches since then as lost, and finds out which writes have lasted.
+    // Report a deposed primary's withheld batches as lost. It then determines which writes survived.
     for (const { batch, received, term } of owed)
       if (term < promisedTerm) received.lose(batch - 1, received.upTo)
     if (this.#bySlot.size > 0) return

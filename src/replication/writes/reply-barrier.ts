@@ -1,48 +1,48 @@
 /**
- * Reply barrier [Machine]: tells when the replies of one turn may leave: once as many owners as required hold the
- * turn's writes, and its reads are confirmed as current.
+ * Holds back the replies to a run of pipelined requests until enough owners have their writes and their reads are
+ * confirmed as current.
  *
- * A turn may write into several groups, so a barrier waits for several batches, and for the votes on what the turn has
- * read (read-index.ts). It reports once, when nothing is left to wait for.
+ * The requests may write to several owner groups, so a barrier can wait for multiple batches as well as read votes
+ * (read-index.ts). It notifies its owner once, when nothing is outstanding.
  *
- * The writes of a turn may have different levels: a forwarded frame holds those of many clients. So those at level ALL have
- * a barrier of their own inside the turn's. A quorum never confirms them, and their failure never fails the others.
+ * A forwarded frame carries writes from many clients, possibly at different consistency levels. Writes at level ALL
+ * therefore use a nested barrier: a quorum never releases them, and their failure never fails the others.
  */
 import { assertionFailed } from '../../assertion.ts'
 
 const IS_WRITE = 1
 const WANTS_ALL = 2
-/** A read that waits for batches in place of votes. */
+/** A read that waits for batches instead of votes. */
 const JOINS_BATCHES = 4
 
 export interface BarrierOwner {
   onConfirmed(): void
-  /** `hasFailed` says which replies are wrong. */
+  /** Use `hasFailed` to find out which replies are invalid. */
   onUnconfirmed(): void
 }
 
 export class Barrier {
   readonly wantsAll: boolean
-  /** Some owners may hold the writes, but too few have confirmed them: the outcome is open. */
+  /** Some owners may have the writes, but too few have acknowledged them. */
   hasOpenWrites = false
   /** The primary cannot prove that a command without effects has read the latest data. */
   hasRefusedReads = false
-  /** False: the barrier's owner only needs to hear of failures, so no peer has to hurry to confirm. */
+  /** If false, the owner only needs to learn of failures, so peers may delay their acks. */
   isAwaited = true
-  /** Until when it waits for writes that are made again (unconfirmed-writes.ts). */
+  /** Deadline for retrying uncommitted writes (unconfirmed-writes.ts). */
   deadlineMs: number | undefined = undefined
   readonly #owner: BarrierOwner
   #forAll: Barrier | null = null
   #waitingFor = 0
   #isSealed = false
 
-  /** `wantsAll`: every owner must confirm, not just a quorum. */
+  /** With `wantsAll`, every owner must acknowledge, not just a quorum. */
   constructor(wantsAll: boolean, owner: BarrierOwner) {
     this.wantsAll = wantsAll
     this.#owner = owner
   }
 
-  /** Makes a barrier that was confirmed ready for the next turn. */
+  /** Prepares a successfully completed barrier for reuse. */
   reset(): void {
     if (this.#waitingFor !== 0 || this.#hasFailures)
       assertionFailed('Only a committed barrier may be reused.')
@@ -52,20 +52,20 @@ export class Barrier {
     this.#isSealed = false
   }
 
-  /** The barrier that a reply joins (`waitOf`): this one, or the one inside it for level ALL. */
+  /** Returns the barrier for a reply with these `waitOf` flags: this one, or the nested one for level ALL. */
   at(wait: number): Barrier {
     if ((wait & WANTS_ALL) === 0) return this
     return (this.#forAll ??= this.#makeForAll())
   }
 
-  /** Not part of `at`: a function with a closure in any branch allocates at each call. */
+  /** Separate from `at`, because a function containing a closure in any branch allocates on every call. */
   #makeForAll(): Barrier {
     const ended = (): void => this.onBatchConfirmed()
     this.expectOneMore()
     return new Barrier(true, { onConfirmed: ended, onUnconfirmed: ended })
   }
 
-  /** Is a reply wrong that has waited for this (`waitOf`)? */
+  /** Whether replies with these `waitOf` flags are invalid. */
   hasFailed(wait: number): boolean {
     const barrier = (wait & WANTS_ALL) === 0 ? this : (this.#forAll ?? this)
     return (wait & (IS_WRITE | JOINS_BATCHES)) === 0 ? barrier.hasRefusedReads : barrier.hasOpenWrites
@@ -76,7 +76,7 @@ export class Barrier {
     this.#waitingFor++
   }
 
-  /** Nothing more will be added. A barrier never reports before this call. */
+  /** Declares that nothing more will be added. A barrier never completes before this call. */
   seal(): void {
     if (this.#isSealed) assertionFailed('A barrier is sealed only once.', { waitingFor: this.#waitingFor })
     this.#isSealed = true
@@ -110,7 +110,7 @@ export class Barrier {
   }
 }
 
-/** What a reply waits for, as one number. */
+/** Encodes what a reply waits for as bit flags. */
 export function waitOf(wantsAll: boolean, isWrite: boolean, joinsBatches = false): number {
   return (wantsAll ? WANTS_ALL : 0) | (isWrite ? IS_WRITE : 0) | (joinsBatches ? JOINS_BATCHES : 0)
 }

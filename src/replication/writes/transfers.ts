@@ -1,7 +1,7 @@
 /**
- * Transfers [Machine]: sends whole entries to an owner that missed them, and receives them. Hints, slot recovery and read
- * repair name only the keys. What is stored under them when the frame is written is sent, entry or removal; the receiver
- * takes what is newer than its own. Each transfer has one frame under way at a time. The caller retries what fails.
+ * Sends and receives full entries for owners that missed them. Hints, slot recovery and read repair specify only keys.
+ * Each key's entry or tombstone is read when the frame is written, and the receiver applies those newer than its own. A
+ * transfer has one frame in flight at a time, and the caller retries failures.
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
@@ -17,24 +17,23 @@ import type { Replica } from './replica.ts'
 export interface TransferLimits {
   /** Bytes of entries in one frame; a single entry may be longer. */
   frameBytes: number
-  /** An entry longer than this is not sent: no frame could carry it. */
+  /** Larger entries do not fit in a frame and are not sent. */
   entryBytesMax: number
-  /** For one frame; a long one is given more. */
+  /** Timeout per frame. It is extended for large frames. */
   deadlineMs: number
 }
 
-/** Outcome of a transfer. */
 export interface TransferResult {
   /** The peer has replied for every key. */
   isDone: boolean
   bytes: number
-  /** Keys of which this node knows nothing. */
+  /** Keys with no local entry or tombstone. */
   absent: number
-  /** Keys of which the peer has a newer version. */
+  /** Keys for which the peer has a newer version. */
   outdated: number
-  /** Possibly deleted keys: the peer does not know them, and does not take them from one node alone. */
+  /** Possibly deleted keys, which the peer lacks and will not accept from a single node. */
   late: number
-  /** Keys that the peer could not take, or that no frame could carry. */
+  /** Keys that the peer refused or that were too large for a frame. */
   refused: number
 }
 
@@ -72,14 +71,14 @@ export class Transfers {
   }
 
   /**
-   * Sends what is stored under the keys. `done` follows exactly once: within the call when there is nothing to send,
-   * else when the peer has replied for all keys, or failed to.
+   * Sends the current state of the keys. Calls `done` exactly once: synchronously if there is nothing to send,
+   * otherwise after the last reply or the first failure.
    */
   send(peerId: string, keys: readonly KeyName[], done: (result: TransferResult) => void): void {
     this.#send(peerId, keys, done, verbs.transfer)
   }
 
-  /** The same for entries that a quorum holds: the peer takes them however old they are. */
+  /** Like `send`, for entries that a quorum is known to hold. The peer accepts them regardless of age. */
   sendConfirmed(peerId: string, keys: readonly KeyName[], done: (result: TransferResult) => void): void {
     this.#send(peerId, keys, done, verbs.confirmed)
   }

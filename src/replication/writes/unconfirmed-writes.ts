@@ -1,13 +1,14 @@
 /**
- * Unconfirmed writes [Machine]: writes of this primary that too few owners confirmed, because a link broke or another
- * node claimed the slot just then. Before a client is told that the outcome is open, the primary writes them again:
+ * Retries this primary's writes that too few owners acknowledged, because a link failed or another node claimed the
+ * slot. Before reporting an unknown outcome to the client, the primary:
  *
- *   batch refused or missed -> this node serves the slot (again) -> what is stored under the key still includes the write
- *                           -> it gets a new version under the present term, and that batch is confirmed like any other
+ * 1. waits until it is serving the slot (again)
+ * 2. checks that the key's current state still includes the write
+ * 3. gives the key a new version under the current term, and commits that batch like any other
  *
- * Counting owners confirms only writes of the present term: another primary may have served the slot in between without
- * knowing the write, and its version would win (Raft 5.4.2). The outcome stays open when time is up, or when another
- * node has replaced the write.
+ * Only writes from the current term can be committed by counting acks: another primary may have served the slot in
+ * between without seeing the write, and its version would win (Raft 5.4.2). The outcome remains unknown on timeout, or
+ * if another node has overwritten the key.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { KeyState } from '../../store/key-state.ts'
@@ -23,7 +24,7 @@ export interface UnconfirmedWritesParts extends MeshContext {
   readonly batches: Pick<Batches, 'forgetTouched' | 'joinTouched'>
 }
 
-/** The last write of a batch to one key; it includes the earlier ones. */
+/** A batch's last write to one key, which subsumes the earlier ones. */
 interface UnconfirmedWrite extends SlottedKey {
   readonly version: number
   readonly name: string
@@ -37,10 +38,10 @@ interface Unconfirmed {
 }
 
 export class UnconfirmedWrites {
-  /** Keys with unconfirmed writes; beyond, the outcome is reported as open at once. */
+  /** Limit on keys with uncommitted writes. Beyond it, an unknown outcome is reported immediately. */
   limits = { keysMax: 8192 }
   readonly counters = { opened: 0, renewed: 0, leftOpen: 0, overwritten: 0, dropped: 0 }
-  /** Keys with unconfirmed writes. */
+  /** Number of keys with uncommitted writes. */
   size = 0
   readonly #parts: UnconfirmedWritesParts
   readonly #keyState: KeyState
@@ -51,11 +52,11 @@ export class UnconfirmedWrites {
     this.#keyState = new KeyState(parts.space)
   }
 
-  /** No quorum will confirm these effects of ours as they are. The barriers wait here, until `deadlineMs` at most. */
+  /** Queues local effects that cannot reach a quorum as sent. Their barriers wait until `deadlineMs` at the latest. */
   open(barriers: readonly Barrier[], bytes: Buffer, length: number, deadlineMs: number): void {
     this.counters.opened++
     const writes = writesIn(this.#parts.space, bytes, length)
-    // A barrier that has waited for another unconfirmed write does not wait longer for this one.
+    // A barrier keeps the deadline from any earlier uncommitted write.
     const deadlinesMs = barriers.map((barrier) => barrier.deadlineMs ?? deadlineMs)
     const pending = { writes, barriers, deadlineMs: Math.min(deadlineMs, ...deadlinesMs) }
     for (const barrier of barriers) barrier.deadlineMs = pending.deadlineMs
@@ -64,7 +65,7 @@ export class UnconfirmedWrites {
     if (this.size > this.limits.keysMax) this.#fail(pending, 'dropped')
   }
 
-  /** Also called when this node serves some slots again, before any client reads there. */
+  /** Also called when this node resumes serving slots, before any client reads them. */
   onTick(nowMs: number): void {
     const { roles } = this.#parts
     for (const pending of this.#unconfirmed) {
@@ -74,7 +75,10 @@ export class UnconfirmedWrites {
     }
   }
 
-  /** This primary is about to write these keys again under its new term: the writes that they include stay included. */
+  /**
+   * Called before this primary rewrites these keys under its new term, so that their pending writes are not mistaken
+   * for overwritten.
+   */
   onRewriting(names: ReadonlySet<string>, term: number): void {
     for (const { writes } of this.#unconfirmed)
       for (const write of writes) if (names.has(write.name) && this.#isInWhatStands(write)) write.term = term
@@ -100,7 +104,7 @@ export class UnconfirmedWrites {
     batches.forgetTouched()
   }
 
-  /** Is the write still part of what is stored under its key (same term, so no other writer), or deleted by a flush? */
+  /** Whether the key's current state includes the write (same term, so no other writer), or a flush has deleted it. */
   #isInWhatStands({ database, key, term, version }: UnconfirmedWrite): boolean {
     const keyState = this.#keyState
     keyState.look(database, key, 0, key.length)

@@ -1,20 +1,20 @@
 /**
- * Zombie rule [Rule]: is an incoming value a deleted key whose tombstone was purged? The key is unknown here. If the purge
- * mark of its slot covers the value, it is deleted for certain. Otherwise it may be, if this node has a complete copy of the
- * slot and the value is as old as tombstones purged by now, anywhere. Such a value is not taken from one node alone: a quorum
- * of the owners has to hold it (zombie-check.ts).
+ * Detects zombies: incoming values for a locally unknown key that was deleted and whose tombstone has been purged. If
+ * the slot's purge mark covers the value, the key is certainly deleted. Otherwise it is possibly deleted if this node
+ * has a complete copy of the slot and the value is no newer than the latest tombstone purged from any slot. Such a
+ * value is accepted only if a quorum of owners holds it (zombie-check.ts).
  */
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import type { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { TOMBSTONE_AGE_MS } from '../../store/tombstones.ts'
 
-/** Tombstones are kept at least this long. Hints are kept for less: an owner away for longer compares its slots. */
+/** Minimum tombstone retention. Hints expire sooner, and an owner that was away longer has its slots compared. */
 export function tombstoneAgeMs(space: Keyspace): number {
   return space.tombstones?.limits.ageMsMin ?? TOMBSTONE_AGE_MS
 }
 
-/** `keyState`: of the key. */
+/** `keyState` must hold the lookup result for the key. */
 export function isDeleted(
   space: Keyspace,
   keyState: KeyState,
@@ -25,7 +25,7 @@ export function isDeleted(
   return keyState.here === 'nothing' && space.tombstones?.purgeMarks.covers(slot, version, term) === true
 }
 
-/** `keyState`: of the key. This node must have a complete copy of the slot. */
+/** `keyState` must hold the lookup result for the key, and this node must have a complete copy of the slot. */
 export function isPossiblyDeleted(space: Keyspace, keyState: KeyState, version: number): boolean {
   return keyState.here === 'nothing' && version <= (space.tombstones?.purgedUpTo ?? 0)
 }

@@ -1,12 +1,12 @@
 /**
- * Blocking requests [Machine]: BLPOP, BLMOVE, BZPOPMIN and others in a mesh. They wait in the line of their key at the key's
- * primary, wherever their client is connected: this node's clients may wait at other nodes (remote-waits), and other nodes'
- * clients may wait here (local-waits).
+ * Implements BLPOP, BLMOVE, BZPOPMIN and other blocking commands across the mesh. A request waits in its key's queue on
+ * the key's primary, wherever the client is connected. Local clients may wait on other nodes (remote-waits.ts), and
+ * other nodes' clients may wait here (local-waits.ts).
  *
- * When slots get another primary, or are recovering, the clients blocked on their keys are taken out of the line, and their
- * requests start again in the same order: keys that changed by effects of other nodes meanwhile have woken no client.
+ * When slots change primary or start recovering, the clients blocked on their keys are dequeued and their requests
+ * restarted in the same order, because changes replicated from other nodes do not wake blocked clients.
  *
- * Requests over keys that may have several primaries are refused before they come here: no node could wait for all keys at once.
+ * Requests whose keys may span primaries are refused earlier, since no single node could wait for all of them.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
@@ -49,7 +49,7 @@ export class BlockingRequests {
     this.#keys = new RequestKeys(parts.call)
   }
 
-  /** False: the timeout is invalid, and the command itself will reply with the error. */
+  /** Returns false if the timeout is invalid, leaving the command itself to report the error. */
   beginElsewhere(session: Session, row: CommandRow, args: Args, slots: readonly number[]): boolean {
     const waitMs = readWaitMs(row, args)
     if (waitMs === undefined) return false
@@ -62,8 +62,8 @@ export class BlockingRequests {
   }
 
   /**
-   * These slots have another primary now, or are recovering. May be called in the middle of a command, so the blocked clients
-   * are looked up a moment later.
+   * Handles slots that changed primary or are recovering. May be called mid-command, so the blocked clients are
+   * processed asynchronously.
    */
   onSlots(slots: readonly number[]): void {
     const { call, clock } = this.#parts
@@ -86,7 +86,7 @@ export class BlockingRequests {
 
   #move(): void {
     const { router, waiters } = this.#parts.call.node
-    // On a standalone node, all clients stay in line.
+    // On a standalone node, all clients stay queued.
     if (router === null) return this.#movedSlots.clear()
     const taken = waiters.takeOut((row, args) => {
       this.#keys.read(row as CommandRow, args)

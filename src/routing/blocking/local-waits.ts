@@ -1,16 +1,17 @@
 /**
- * Local waits [Machine]: blocking requests of other nodes' clients that wait here, at the primary of their keys.
+ * The primary's side of blocking requests forwarded by other nodes.
  *
- *   wait n  ->  runs, or joins the line of its key   ->  (woken n: being confirmed)  ->  woken n: reply
- *               (woken n: the request as it waits, if the command has rewritten it: XREAD with `$`)
- *   unwait  ->  leaves the line, with a nil reply
+ *   wait n  ->  runs, or joins its key's wait queue  ->  (woken n: being committed)  ->  woken n: reply
+ *               (woken n: the rewritten request, if the command rewrote it, as XREAD does with `$`)
+ *   unwait  ->  leaves the queue with a nil reply
  *
- * The notice that a wait is being served leaves before the effects do. So if this process dies without sending it, no other
- * owner knows of a pop, and the client's node may wait elsewhere. Waits that have not been served end with their link. A reply is
- * kept until it is acknowledged, so that `unwait` on a later link gets it again (undelivered-pops.ts).
+ * The notice that a wait is being served is sent before the effects. If this process dies without sending it, no other
+ * owner has the pop, so the coordinator can safely retry elsewhere. Unserved waits end when their link closes. A reply
+ * is retained until acknowledged, so that `unwait` on a later link can fetch it again (undelivered-pops.ts).
  *
- * If the client's node is an owner, it also gets the reply right behind the effects (early-replies.ts). So the death of this
- * node does not leave it with the pop and without the element: a job queue would lose that job.
+ * If the coordinator is an owner, it also gets the reply directly after the effects (early-replies.ts). Otherwise a
+ * crash of this node could leave it with the pop applied but the element undelivered, and a job queue would lose that
+ * job.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
@@ -33,22 +34,23 @@ import { WritePermit } from '../forwarding/write-permit.ts'
 import type { UndeliveredPops } from './undelivered-pops.ts'
 
 /**
- * Called when a wait is being served, and when it is over; `isOver`: with this reply. Earlier bytes are its rewritten request.
+ * Reports progress of a wait. If `isFinal`, `reply` is the final reply. Otherwise it is the rewritten request, or empty
+ * when the wait is being served.
  */
 export type Woken = (number: number, isOver: boolean, reply: Buffer) => void
 
-/** In place of a number: all waits that were begun before. */
+/** Special wait ID that stands for all earlier waits. */
 export const EVERY_WAIT = 0
 
 const DEADLINE_MS = 4000
 const RETRY_DELAY_MS = 200
 const TRIES_MAX = 20
-/** An early reply is sent twice, so a long one is left out. */
+/** An early reply is a duplicate of the final one, so it is skipped if large. */
 const EARLY_BYTES_MAX = 2 ** 20
 
-/** One wait. Like all forwarded requests, it takes the place of a client's connection. */
+/** A single wait. Like all forwarded requests, it stands in for a client connection. */
 class ServedWait extends Forwarded {
-  /** The client's node has acknowledged the early reply, or a repeated one. */
+  /** The coordinator has acknowledged the early reply or a resent one. */
   isDelivered = false
   /** The final reply, once it has been sent. */
   reply: Buffer | undefined
@@ -63,7 +65,7 @@ class ServedWait extends Forwarded {
   override barrierFor(wait: number, batch: number): Barrier {
     this.onServing()
     const barrier = super.barrierFor(wait, batch)
-    // The client's node may fail to apply the batch, and then waits for the confirmed reply.
+    // If the coordinator fails to apply the batch, it waits for the committed reply.
     barrier.isAwaited = true
     return barrier
   }
@@ -76,11 +78,11 @@ export class LocalWaits {
   readonly #host: ForwardedHost
   readonly #undelivered: UndeliveredPops
   readonly #byPeer = new Map<string, Map<number, ServedWait>>()
-  /** Peers whose waits ended with a link. They may not have noticed that. */
+  /** Peers whose waits ended when a link closed, which they may not have noticed. */
   readonly #unheard = new Set<string>()
-  /** The waits that were served in this round. */
+  /** The waits served in this event loop iteration. */
   readonly #served: (readonly [ServedWait, number: number])[] = []
-  /** For waits of this node's own clients. */
+  /** Listener for the waits of local clients. */
   #woken: Woken = () => {}
 
   constructor(parts: RoutingParts, undelivered: UndeliveredPops) {
@@ -106,7 +108,7 @@ export class LocalWaits {
     return count
   }
 
-  /** Number of waits of the peer that has most. */
+  /** The largest number of waits from any one peer. */
   get countOfBusiest(): number {
     let count = 0
     for (const waits of this.#byPeer.values()) count = Math.max(count, waits.size)
@@ -118,7 +120,7 @@ export class LocalWaits {
     this.#woken = woken
   }
 
-  /** False: there is no room. The bytes are used during the call only. */
+  /** Returns false if the peer is at its limit or the ID is in use. Does not retain `raw`. */
   begin(
     { birth, id: peerId }: Pick<PeerIdentity, 'birth' | 'id'>,
     number: number,
@@ -135,7 +137,7 @@ export class LocalWaits {
     const body = requestBody(head, clientFlags, raw)
     const wait: ServedWait = new ServedWait(this.#host, this.#parts.clock.wallMs(), (bytes, length) => {
       const reply = (bytes && replyOf(bytes, length)) ?? errorReply(NOT_PRIMARY)
-      // No script waits, so here the text of an error can be trusted.
+      // Scripts never block, so the error text cannot come from one and can be trusted.
       takeSignal(reply)
       wait.reply = reply
       this.#sendReply(peerId, number, reply, (failure) => {
@@ -158,8 +160,8 @@ export class LocalWaits {
   }
 
   /**
-   * Ends those of the peer's waits from `first` to `last` that have not been served. A request for a single wait always
-   * gets an outcome: its reply again if that has not been acknowledged, or else that the wait is unknown here.
+   * Cancels the peer's unserved waits with IDs from `first` to `last`. A request for a single wait always gets an
+   * outcome: the unacknowledged reply is resent, or the wait is reported as unknown to this node.
    */
   end(peerId: string, first: number, last: number): void {
     const { node, parking } = this.#parts
@@ -189,7 +191,7 @@ export class LocalWaits {
     return true
   }
 
-  /** CLIENT PAUSE or a postponed script has kept the request from joining the line. */
+  /** Cancels a request that CLIENT PAUSE or a postponed script kept from joining the wait queue. */
   #endHeld({ session }: ServedWait): void {
     session.isBlocked = false
     session.connection.unblock()
@@ -197,7 +199,7 @@ export class LocalWaits {
     session.connection.markDirty()
   }
 
-  /** Called after the effects of this round were sent. */
+  /** Sends early replies. Called after this event loop iteration's effects have been sent. */
   flush(): void {
     if (this.#served.length === 0) return
     for (const [wait, number] of this.#served.splice(0)) {
@@ -219,7 +221,7 @@ export class LocalWaits {
     }
   }
 
-  /** The peer cannot be told any more: its waits end, except those that have been served. */
+  /** Cancels the peer's unserved waits, since it can no longer be notified. */
   onLinkDown(peerId: string): void {
     const { node, parking } = this.#parts
     const waits = this.#byPeer.get(peerId)
@@ -234,7 +236,7 @@ export class LocalWaits {
     }
   }
 
-  /** The same for an edge node, which may never return, and which knows that its link has ended if it does. */
+  /** Like `onLinkDown`, for an edge node. It may never return, and needs no notice of the closed link if it does. */
   forget(peerId: string): void {
     this.onLinkDown(peerId)
     this.#unheard.delete(peerId)
@@ -260,7 +262,7 @@ export class LocalWaits {
     if (waits?.size === 0) this.#byPeer.delete(peerId)
   }
 
-  /** The client's node needs the rewritten request if it has to send the wait to another primary. */
+  /** The coordinator needs the rewritten request in case it has to resend the wait to another primary. */
   #sendRewritten(peerId: string, number: number, request: Args | null, tries: number): void {
     const { clock, peers, selfId } = this.#parts
     if (request === null) return
@@ -277,7 +279,7 @@ export class LocalWaits {
     else peers.request(peerId, verbs.woken, [number, false, 0], NOTHING, DEADLINE_MS, () => {})
   }
 
-  /** If the link stays open but the reply cannot be delivered, the peer is told at least that the outcome is unknown. */
+  /** If the reply cannot be delivered but the link stays open, falls back to reporting an unknown outcome. */
   #sendReply(
     peerId: string,
     number: number,

@@ -1,21 +1,22 @@
 /**
- * Remote waits [Machine]: this node's clients whose blocking requests wait at other nodes, the primaries of their keys.
+ * The coordinator's side of blocking requests that wait on the primary of their keys.
  *
- * A request waits there without a timeout (local-waits.ts), in the line of its key, in order of arrival. This node measures
- * the client's timeout. If the link ends, or the slots get another primary, the request is sent to the current primary for
- * the rest of its time. If no node accepts it for long, the client gets an error.
+ * On the primary, a request waits in its key's FIFO queue without a timeout (local-waits.ts). This node enforces the
+ * client's timeout. If the link closes or the slots change primary, the request is resent to the current primary for
+ * its remaining time. If no node accepts it within WAIT_MS_MAX, the client gets an error.
  *
  *   wait ->  sent ->   woken with a reply                            -> the client gets the reply
- *             |  ^---  link ended, keys moved (sent again)
- *             '----->  timeout, CLIENT UNBLOCK -> unwait -> woken    -> nil, or the reply if it was on its way
+ *             |  ^---  link closed, keys moved (resent)
+ *             '----->  timeout, CLIENT UNBLOCK -> unwait -> woken    -> nil, or the reply if it was in flight
  *
- * The end of a link does not show whether an element was popped: the primary may not have noticed yet, and can commit a pop with
- * the other replica. So such a wait is in doubt, and its client stays blocked, even beyond its timeout, until one of these happens:
+ * A closed link does not reveal whether an element was popped: the primary may not have noticed yet, and can commit a
+ * pop with the other replica. Such a wait is in doubt, and its client stays blocked, even past its timeout, until one
+ * of these happens:
  *
- *   a new link is up                 `unwait` fetches the reply, or confirms that nothing was popped
- *   the primary was killed           once a quorum confirms its successor the request moves there, unless a pop was announced
- *   a silent primary is replaced     it may have popped, so the outcome is reported as unknown
- *   WAIT_MS_MAX has passed           the outcome is reported as unknown
+ * - A new link is up: `unwait` fetches the reply or confirms that nothing was popped.
+ * - The primary was killed: once a quorum confirms its successor, the request moves there unless a pop was announced.
+ * - An unresponsive primary is replaced: it may have popped, so the outcome is reported as unknown.
+ * - WAIT_MS_MAX elapses: the outcome is reported as unknown.
  */
 import type { Args } from '../../../resp/index.ts'
 import { readFloat, readInteger } from '../../commands/arguments.ts'
@@ -45,44 +46,47 @@ interface Wait {
   readonly place: ReplyPlaceholder
   /** The request. The first primary at which it waits may rewrite it. */
   raw: Buffer
-  /** A request that only reads takes nothing, so its outcome is never open. */
+  /** A read-only request pops nothing, so its outcome is never unknown. */
   readonly isWrite: boolean
   readonly slots: readonly number[]
   readonly database: number
   readonly clientFlags: number
-  /** When the client's timeout is over, or when a node that was asked to end the wait should have replied. */
+  /** When the client's timeout expires, or when the reply to a cancellation is due. */
   dueMs: number
-  /** The client's reply if nothing was popped; null: the wait is not being ended. */
+  /** The reply to send if nothing was popped. Null unless the wait is being canceled. */
   ending: Buffer | null
-  /** The number of this wait at the other node; 0: it waits at no node now. */
+  /** The wait's ID on the primary, or 0 if it is not currently registered anywhere. */
   number: number
   peerId: string
-  /** Something was popped for the client, and is not confirmed yet. */
+  /** An element was popped for the client, but the pop is not committed yet. */
   isServed: boolean
   /** The request is a write, and was sent with a permit that the primary may accept. */
   mayPop: boolean
-  /** After the end of its link: first the primary or its successor is sought, then the outcome is fetched. */
+  /** State after the link closes: first probing for the primary or its successor, then fetching the outcome. */
   doubt: 'none' | 'probing' | 'fetching'
-  /** A node has lost this wait, perhaps by ending while it ran the request. */
+  /** A node has dropped this wait, possibly by crashing while running the request. */
   hasFailedOver: boolean
-  /** When the other node accepted the wait; 0: it has not. */
+  /** When the primary accepted the wait, or 0 if it has not. */
   letInMs: number
-  /** Since when no node has kept the wait in line; 0: it was never refused. */
+  /** When the current series of retries began, or 0 if the wait was never refused. */
   outsideSinceMs: number
 }
 
 const DEADLINE_MS = 4000
 const RETRY_DELAY_MS = 50
-/** A failover can be confirmed before this node has redialled the killed primary, and so learnt that it is dead. */
+/** A failover can be confirmed before this node has redialed the killed primary and learned that it is dead. */
 const REFUSAL_POLLS_MAX = 10
 const TRIES_MAX = 100
-/** A wait that no node accepts for this long is given up. */
+/** A wait fails if no node accepts it within this time. */
 const WAIT_MS_MAX = 10_000
-/** An accepted wait that is still there after this time is in line: parking for a recovering slot gives up earlier. */
+/**
+ * An accepted wait that lasts this long must be in the key's queue, because parking for a recovering slot times out
+ * sooner.
+ */
 const IN_LINE_MS = 5000
-/** A node that was asked to end a wait has to reply within this time. Then it is asked again, unless it has popped already. */
+/** Timeout for a cancellation. It is then retried, unless the primary has already popped. */
 const ENDING_MS = 5000
-/** Numbers start at the wall clock * 1000, so that they differ from those before a restart. */
+/** IDs start at the wall clock time * 1000, so that they differ from those used before a restart. */
 const NUMBERS_PER_MS = 1000
 
 export class RemoteWaits {
@@ -91,7 +95,7 @@ export class RemoteWaits {
   readonly #parts: RemoteWaitsParts
   readonly #bySession = new Map<Session, Wait>()
   readonly #byNumber = new Map<number, Wait>()
-  /** By peer: the last number that it may still know from a link that has ended. */
+  /** By peer: the highest wait ID that it may still hold from a closed link. */
   readonly #oldNumbers = new Map<string, number>()
   readonly #firstNumber: number
   #lastNumber: number
@@ -107,7 +111,7 @@ export class RemoteWaits {
       if (batch !== 0 && !parts.replica.hasApplied(from.peer.id, batch))
         return from.fail(correlation, 'the batch of this early reply was not applied')
       from.answer(correlation, [])
-      // The acknowledgement leaves before the client has the reply: see undelivered-pops.ts.
+      // The ack must be sent before the client gets the reply. See undelivered-pops.ts.
       if (isOver && this.#byNumber.has(number)) from.flush()
       this.#onWoken(from.peer.id, number, isOver, Buffer.from(body), from.holdsOutput)
     })
@@ -121,7 +125,7 @@ export class RemoteWaits {
     return this.count >= this.limits.countMax
   }
 
-  /** `waitMs`: how long from now; Infinity: for ever. */
+  /** `waitMs` is relative to now. Infinity blocks forever. */
   begin(session: Session, row: CommandRow, args: Args, slots: readonly number[], waitMs: number): void {
     const { clock, writer } = this.#parts
     const place = new ReplyPlaceholder(session)
@@ -150,7 +154,7 @@ export class RemoteWaits {
     this.#request(wait)
   }
 
-  /** CLIENT UNBLOCK; false: the session does not wait, or its wait is already being ended. */
+  /** Implements CLIENT UNBLOCK. Returns false if the session is not blocked or its wait is already being canceled. */
   unblock(session: Session, withError: boolean): boolean {
     const wait = this.#bySession.get(session)
     if (wait === undefined || wait.ending !== null) return false
@@ -175,7 +179,8 @@ export class RemoteWaits {
       if (wait.dueMs > nowMs) this.#expect(wait.dueMs)
       else if (wait.ending === null) this.#finish(wait, nilFor(wait.session.protocol))
       else if (wait.isServed || !wait.isWrite) this.#leaveOpen(wait)
-      // The primary may still pop for this client, so the outcome must not be reported yet. If it is gone, its link will end.
+      // The primary may still pop for this client, so no outcome can be reported yet. If the primary is dead, its link
+      // will close.
       else this.#finish(wait, wait.ending)
     }
   }
@@ -185,13 +190,13 @@ export class RemoteWaits {
     for (const wait of [...this.#byNumber.values()]) if (wait.peerId === peerId) this.#onLinkLost(wait)
   }
 
-  /** Ends the waits that the peer still knows from links that have ended, or from before this node restarted. */
+  /** Cancels waits that the peer still holds from closed links or from before this node restarted. */
   onLinkUp(peerId: string): void {
     const last = this.#oldNumbers.get(peerId) ?? this.#firstNumber
     const unwait = (range: readonly number[]): void =>
       this.#parts.peers.request(peerId, verbs.unwait, range, NOTHING, DEADLINE_MS, () => {})
     unwait([0, last])
-    // If the wall clock was set back, the previous process has used higher numbers.
+    // If the wall clock was set back, the previous process used higher IDs.
     if (!this.#oldNumbers.delete(peerId)) unwait([this.#lastNumber + 1, Number.MAX_SAFE_INTEGER])
   }
 
@@ -215,7 +220,7 @@ export class RemoteWaits {
       const done: Callback = (outcome) => {
         if (this.#byNumber.get(number) !== wait) return
         if (outcome.kind === 'answer') this.#onRegistered(wait, outcome.fields[0] === true)
-        // The wait may still begin there: end it, and let that node report the outcome.
+        // The wait may still start on the primary. Cancel it and let the primary report the outcome.
         else if (outcome.reason === 'deadline') this.#end(peerId, number)
         else if (outcome.reason === 'closed') this.#onLinkLost(wait)
         else this.#onRefused(wait)
@@ -257,7 +262,7 @@ export class RemoteWaits {
     else clock.after(RETRY_DELAY_MS, () => this.#onPrimaryReplaced(number, polls + 1))
   }
 
-  /** The request does not wait at the other node, or no longer. */
+  /** Handles a wait that the primary did not accept or no longer holds. */
   #onRefused(wait: Wait): void {
     this.#withdraw(wait)
     wait.hasFailedOver = true
@@ -295,14 +300,14 @@ export class RemoteWaits {
     else this.#retryLater(wait)
   }
 
-  /** The peer has lost a link, which this node may not have noticed: ask for the outcome of each wait there. */
+  /** The peer has lost a link, possibly unnoticed by this node. Requests the outcome of each wait on that peer. */
   #onForgotten(peerId: string): void {
     for (const { number, peerId: targetId } of [...this.#byNumber.values()]) {
       if (targetId === peerId) this.#end(peerId, number)
     }
   }
 
-  /** Ends the wait. The client gets `ending` as soon as it is certain that nothing was popped for it. */
+  /** Cancels the wait. The client gets `cancelReply` once it is certain that nothing was popped for it. */
   #finish(wait: Wait, ending: Buffer): void {
     if (wait.number === 0) return this.#answer(wait, ending)
     wait.ending = ending
@@ -311,7 +316,7 @@ export class RemoteWaits {
     this.#end(wait.peerId, wait.number)
   }
 
-  /** Asks the other node to end the wait. The outcome then comes as usual (`woken`). */
+  /** Asks the primary to cancel the wait. The outcome arrives as a normal `woken` message. */
   #end(peerId: string, number: number, tries = 0): void {
     const { clock, peers, selfId, served } = this.#parts
     if (peerId === selfId) return served.end(selfId, number, number)
@@ -332,7 +337,7 @@ export class RemoteWaits {
     this.#parts.forwards.reportUnknownOutcome(clientOf(wait.clientFlags), () => wait.place.fill(OUTCOME_OPEN))
   }
 
-  /** Later messages about this wait are ignored. */
+  /** Unregisters the wait, so that later messages about it are ignored. */
   #withdraw(wait: Wait): void {
     this.#byNumber.delete(wait.number)
     wait.number = 0
@@ -351,16 +356,19 @@ export class RemoteWaits {
   }
 }
 
-// A blocking request as it waits at another node: without a timeout, because the client's node measures the time, and the request
-// may move from node to node.
+// A blocking request is forwarded without its timeout, because the coordinator enforces it and the request may move
+// between nodes.
 
 const INT64_LIMIT = 2 ** 63
 const NIL_2 = Buffer.from('*-1\r\n', 'latin1')
 const NIL_3 = Buffer.from('_\r\n', 'latin1')
-/** No node has run the request: it may be sent again. */
+/** Errors meaning that no node ran the request, so it can be resent. */
 const NOT_RUN = [Buffer.from('-NOTPRIMARY ', 'latin1'), Buffer.from('-CLUSTERDOWN ', 'latin1')]
 
-/** How long the client waits; Infinity: for ever; undefined: invalid, and the command itself replies with the error. */
+/**
+ * Returns the client's timeout, Infinity for none, or undefined if it is invalid (the command itself then reports the
+ * error).
+ */
 export function readWaitMs(row: CommandRow, args: Args): number | undefined {
   const at = timeoutAt(row, args)
   if (row.findTimeoutMs !== undefined)
@@ -370,7 +378,7 @@ export function readWaitMs(row: CommandRow, args: Args): number | undefined {
   return waitMs === 0 ? Number.POSITIVE_INFINITY : waitMs
 }
 
-/** The same request with a timeout of 0. */
+/** Re-encodes the request with a timeout of 0. */
 function withoutEnd(writer: RequestWriter, row: CommandRow, args: Args): Buffer {
   const at = timeoutAt(row, args)
   writer.begin(args.count)
@@ -381,12 +389,12 @@ function withoutEnd(writer: RequestWriter, row: CommandRow, args: Args): Buffer 
   return writer.end()
 }
 
-/** The reply to a client whose timeout is over. */
+/** The reply to a client whose timeout has expired. */
 function nilFor(protocol: 2 | 3): Buffer {
   return protocol === 3 ? NIL_3 : NIL_2
 }
 
-/** True: the reply has no result for the client, because the wait was ended or never began. */
+/** Whether the reply carries no result, because the wait was canceled or never started. */
 function isNothing(reply: Buffer): boolean {
   if (reply.equals(NIL_2) || reply.equals(NIL_3)) return true
   return NOT_RUN.some((start) => reply.subarray(0, start.length).equals(start))

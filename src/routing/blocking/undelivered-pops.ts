@@ -1,16 +1,17 @@
 /**
- * Undelivered pops [Machine]: keeps the replies of blocking pops that a coordinator has not acknowledged. A coordinator that is still
- * running fetches them over its next link (remote-waits.ts). If its process has ended, the elements are put back.
+ * Retains replies to blocking pops that the coordinator has not acknowledged. A coordinator that is still running
+ * fetches them over its next link (remote-waits.ts). If its process has died, the elements are put back.
  *
- * A killed process keeps its sockets for some milliseconds, while the system frees its memory. In that time the primary serves
- * its waiting clients, and nobody gets the reply. A Redis replica that is killed costs a job queue nothing, so ours must not.
+ * A killed process keeps its sockets open for a few milliseconds while the OS frees its memory. During that time the
+ * primary can still pop for its blocked clients, and the replies are lost. Killing a Redis replica loses no queued
+ * jobs, so killing a coordinator must not either.
  *
- * The rule: a node acknowledges a reply before it gives it to the client (remote-waits.ts). So if the link has ended without the
- * acknowledgement because the process has ended, the client never had the element. It returns to the end of the key that it came
- * from. After any other end of a link the client may have it, and it stays popped.
+ * A coordinator acknowledges a reply before passing it to the client (remote-waits.ts). If the process died without
+ * acknowledging, the client therefore never got the element, and it is pushed back onto the end it was popped from. If
+ * the link closed for any other reason, the client may have the element, so it stays popped.
  *
- * A refused connection alone does not prove that a process has ended, because a firewall refuses connections too. So its heartbeats
- * must stop as well, or another process must appear under its id.
+ * A refused connection alone does not prove that the process died, because firewalls refuse connections too. Its
+ * heartbeats must also stop, or a new process must appear under its ID.
  */
 import { elementsOf } from '../forwarding/merge-replies.ts'
 import {
@@ -20,20 +21,20 @@ import {
   wordsOf,
 } from '../forwarding/sub-request-sender.ts'
 
-/** A blocking request, and its confirmed reply. */
+/** A blocking request and its committed reply. */
 export interface Pop {
-  /** Identifies the process that has sent the request. */
+  /** Identifies the process that sent the request. */
   readonly birth: number
-  /** The number of the wait, unique within that process. */
+  /** Unique within that process. */
   readonly number: number
   readonly caller: Caller
   readonly request: Buffer
   readonly reply: Buffer
 }
 
-/** A node that refuses later than this may have served its client in the meantime. */
+/** A node that starts refusing connections later than this may have delivered the reply in the meantime. */
 const KEPT_MS = 5000
-/** Longer than a coordinator needs to notice the end of a link and to give up its waits. */
+/** Longer than a coordinator needs to detect a closed link and abandon its waits. */
 const REPLY_RETENTION_MS = 30_000
 /** A heartbeat that arrives this soon after the refusal may have been sent before it. */
 const IN_FLIGHT_MS = 300
@@ -52,11 +53,11 @@ export class UndeliveredPops {
   readonly counters = { refused: 0 }
   byteCount = 0
   readonly #parts: SubRequestParts
-  /** By `idOf`. */
+  /** Keyed by `idOf`. */
   readonly #retained = new Map<string, Pop>()
   /** The retained pops that may still be put back: by peer, in the order in which they were popped. */
   readonly #kept = new Map<string, Pop[]>()
-  /** Peers that have refused a connection since their link ended. */
+  /** Peers that have refused a connection since their link closed. */
   readonly #refusing = new Set<string>()
   readonly #heartbeats: PeerHeartbeats
 
@@ -65,7 +66,7 @@ export class UndeliveredPops {
     this.#heartbeats = heartbeats
   }
 
-  /** The link to the peer has ended, and the peer has not acknowledged this reply. */
+  /** Retains a reply that was still unacknowledged when the link to the peer closed. */
   keep(peerId: string, pop: Pop): void {
     this.#discard(peerId, pop.number)
     if (this.byteCount + sizeOf(pop) > this.limits.bytesMax) return void this.counters.refused++
@@ -157,7 +158,10 @@ function sizeOf({ reply, request }: Pop): number {
   return request.length + reply.length
 }
 
-/** The request that undoes the pop; undefined: nothing was popped, or the command keeps its element, as BLMOVE does. */
+/**
+ * Returns the request that undoes the pop, or undefined if nothing was popped or the element is still stored, as with
+ * BLMOVE.
+ */
 function inverseOf({ reply, request }: Pop): [string, Buffer, ...(string | Buffer)[]] | undefined {
   const args = wordsOf(request)
   const name = args.text(0).toLowerCase()
@@ -169,11 +173,11 @@ function inverseOf({ reply, request }: Pop): [string, Buffer, ...(string | Buffe
     const isLeft = name === 'blmpop' ? args.is(3 + Number(args.text(2)), 'LEFT') : name === 'blpop'
     return [isLeft ? 'LPUSH' : 'RPUSH', key, ...values.reverse()]
   }
-  // Reversed, each score stands before its member. NX: a score that was set since then wins.
+  // Reversing puts each score before its member. NX preserves a score that was set after the pop.
   return ['ZADD', key, 'NX', ...values.reverse()]
 }
 
-/** The strings and doubles of a reply, without the arrays around them. */
+/** Flattens a reply into its strings and doubles. */
 function valuesOf(reply: Buffer): Buffer[] {
   const values: Buffer[] = []
   for (let start = 0; start < reply.length; ) {

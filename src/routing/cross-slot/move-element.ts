@@ -1,12 +1,12 @@
 /**
- * Move element [Machine]: LMOVE, RPOPLPUSH and SMOVE between collections of different nodes. The element is read, added to
- * the destination, then removed from the source. Each step is a request like any other.
+ * Implements LMOVE, RPOPLPUSH and SMOVE between keys on different nodes. The element is read, added to the destination,
+ * and then removed from the source. Each step is an ordinary request.
  *
  *   LINDEX source -> LPUSH destination -> LREM source
  *
- * For a moment, other clients may see the element in both collections, never in neither. If another client has removed it
- * from the source meanwhile, it is removed from the destination too, and the next element is tried. If that fails as well,
- * or a reply does not come, the outcome is open (-TIMEOUT) and the element may be in both.
+ * Other clients may briefly see the element in both collections, but never in neither. If another client removes it
+ * from the source first, it is also removed from the destination, and a list move retries with the next element. If
+ * that undo fails or a reply is lost, the outcome is unknown (-TIMEOUT) and the element may remain in both.
  */
 import { WRONG_TYPE } from '../../commands/arguments.ts'
 import { integerOf, isError, isNil, textOf } from '../forwarding/merge-replies.ts'
@@ -36,7 +36,7 @@ export class MovedElement {
     this.#request = request
     this.#takesHead = row.name === 'lmove' && args.is(3, 'LEFT')
     this.#addsHead = row.name === 'rpoplpush' || args.is(4, 'LEFT')
-    // Run without any entries, the command still reports errors in its arguments.
+    // Validate the arguments by running the command on an empty scratch store.
     const refusal = parts.scratch.run({ ...request, entries: [] })
     parts.scratch.clear()
     if (isError(refusal)) request.reply(refusal)
@@ -74,7 +74,7 @@ export class MovedElement {
     })
   }
 
-  /** Sends a request about key `number` of the command. The key is inserted after the request's name. */
+  /** Sends a sub-request for the command's key at `keyIndex`. The key is inserted after the command name. */
   #sendRequest(isWrite: boolean, number: number, [name, ...rest]: readonly string[], replied: Replied): void {
     runOnKey(this.#parts, this.#request, isWrite, number, name!, rest, replied)
   }
@@ -97,7 +97,7 @@ export class MovedMember {
     })
   }
 
-  /** Nothing to move. But if the source exists, the destination has to be a set. */
+  /** There is nothing to move, but if the source exists, the destination's type must still be checked. */
   #notThere(): void {
     const request = this.#request
     runOnKey(this.#parts, request, false, 0, 'EXISTS', [], (exists) => {

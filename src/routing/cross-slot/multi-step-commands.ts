@@ -1,6 +1,6 @@
 /**
- * Multi-step commands [Table + rule]: which commands over keys of several nodes run in steps, and the code for each. All
- * others are refused (-CROSSSLOT): MSETNX and blocking commands would have to see all their keys at one moment.
+ * Dispatches cross-node multi-key commands that can run in several steps. Others are refused with -CROSSSLOT: MSETNX
+ * and blocking commands would need an atomic view of all their keys.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Spread } from '../../commands/command.ts'
@@ -37,8 +37,8 @@ export function runInSteps(
 }
 
 /**
- * LMPOP and ZMPOP: the keys are tried one after the other, in the order the client named them, until one has elements. A key
- * that is filled after its turn is passed over.
+ * Implements LMPOP and ZMPOP by trying the keys in argument order until one has elements. A key that gains elements
+ * after it was tried is not revisited.
  */
 function popFromFirst(parts: GatherParts, request: MultiStepRequest): void {
   const { args, keys, row } = request

@@ -1,7 +1,6 @@
 /**
- * Multi-step request [Machine]: one client's request that runs in several steps at several nodes: its arguments, the client's
- * flags, and the place of its reply. No other request of the client runs meanwhile. The first step is often to fetch the
- * entries that the request reads.
+ * State of a client request that runs in several steps across nodes: its arguments, the client's flags, and its reply
+ * placeholder. The client's other requests wait until it finishes. The first step is often to fetch the source entries.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
@@ -52,9 +51,9 @@ export class MultiStepRequest {
 }
 
 /**
- * Fetches the entries that the request reads before it writes to another node. These reads wait until earlier writes on their
- * nodes have reached a quorum, because the result will be stored. `brought` gets the error for the client, or the entries; an
- * entry is empty if its key does not exist.
+ * Fetches the entries that the request reads before it writes to another node. Because the result will be stored, these
+ * reads wait until earlier writes on their nodes have reached a quorum. `onFetched` receives an error for the client,
+ * or the entries. An entry is empty if its key does not exist.
  */
 export function bringSources(
   parts: GatherParts,

@@ -1,13 +1,12 @@
 /**
- * Rename [Machine]: RENAME and RENAMENX from one node to another. The value is stored under the new key. Then the old key is
- * removed, if it has not changed meanwhile. If it has, its new value is stored in the same way.
+ * Implements RENAME and RENAMENX across nodes. The value is stored under the new key, and then the old key is removed
+ * if it has not changed. If it has, the process repeats with its new value.
  *
- *   short value    -> fetched -> stored under the new key -> removed under the old one
- *   long value, and both keys have the same owners:
- *                  -> each owner of the new key takes the value from its own copy of the old one -> the same
+ * Normally the value is fetched and sent to the new key's primary. If it is large and both keys have the same owners,
+ * each owner instead takes the value from its local copy of the old key (TAKE).
  *
- * For a moment, other clients may see the value under both keys, never under neither. If the removal is not confirmed, the
- * outcome is open (-TIMEOUT) and the value may stay under both.
+ * Other clients may briefly see the value under both keys, but never under neither. If the removal is not acknowledged,
+ * the outcome is unknown (-TIMEOUT) and both keys may remain.
  */
 import { NOTIFY_GENERIC } from '../../commands/call.ts'
 import { isError, isNil, textOf } from '../forwarding/merge-replies.ts'
@@ -21,9 +20,15 @@ import { bringSources, type MultiStepRequest } from './multi-step.ts'
 
 const TRIES_MAX = 8
 const ENTRY_STANDS = 'entry '
-/** The new key's primary may lack the latest write to the old key. After so many attempts to take the value, it is fetched. */
+/**
+ * The new key's primary may lack the latest write to the old key. After this many TAKE attempts, the value is fetched
+ * instead.
+ */
 const TAKES_MAX = 3
-/** A quorum has taken the value. An owner that loses the old key before it has done so would query for the whole value. */
+/**
+ * Grace period after a quorum has applied the TAKE. An owner that removed the old key first would have to pull the
+ * whole value.
+ */
 const LAST_TAKE_MS = 5
 const COLON = 58
 const RENAMED_FROM: readonly KeyEvent[] = [{ eventClass: NOTIFY_GENERIC, name: 'rename_from' }]
@@ -120,7 +125,10 @@ export class RenamedKey {
     return Buffer.from(this.#request.row.name === 'rename' ? '+OK\r\n' : ':1\r\n', 'latin1')
   }
 
-  /** The old key does not exist. On a retry, its value is under the new key, and another client has removed the old one. */
+  /**
+   * Handles a missing old key. On a retry, its value is already under the new key and another client has deleted the
+   * old one.
+   */
   #gone(reply: Buffer): void {
     const isRenamed = this.#tries > 1
     this.#request.reply(isRenamed ? this.#done : reply)
@@ -147,7 +155,7 @@ export class RenamedKey {
   }
 }
 
-/** True: the value is too long to be sent, and the reply is only its version token. An encoded entry never begins like one. */
+/** Whether the reply is only a version token, because the value is too large to send. No encoded entry has this prefix. */
 function isToken(entry: Buffer): boolean {
   return entry.toString('latin1', 0, ENTRY_STANDS.length) === ENTRY_STANDS
 }

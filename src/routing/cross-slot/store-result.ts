@@ -1,11 +1,11 @@
 /**
- * Store result [Machine]: commands that read keys of several nodes and store the result under one: SINTERSTORE, ZUNIONSTORE,
- * BITOP, COPY, SORT with STORE and others.
+ * Implements commands that read keys on several nodes and store the result in one key: SINTERSTORE, ZUNIONSTORE, BITOP,
+ * COPY, SORT with STORE and others.
  *
- *   sources -> fetched, confirmed -> the command runs in the scratch store -> its result -> the primary of the destination
+ *   fetch committed sources -> run the command in the scratch store -> send the result to the destination's primary
  *
- * The result replaces the destination in one write, confirmed like any other. The sources are no snapshot of one moment: a
- * write to a source after it was read, and before the result is stored, is not in the result.
+ * The result replaces the destination in a single ordinary write. The sources are not a point-in-time snapshot: a write
+ * to a source after it was read, but before the result is stored, is not reflected in the result.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'

@@ -1,14 +1,16 @@
 /**
- * Client order [Machine]: keeps the order of a client's requests while some of them may have to be sent again.
+ * Preserves the order of a client's requests while some of them may need a retry.
  *
- *   the primaries change, or a request comes back   the coordinator reads no more requests of the client
- *   no earlier request is under way                 those that came back leave again, in their first order
- *   all have their replies                          the client goes on
+ * 1. When primaries change or a request is refused, the coordinator stops reading from the client.
+ * 2. Once no earlier request is in flight, the refused requests are resent in their original order.
+ * 3. Once all replies have arrived, the client is resumed.
  *
- * That leaves the requests that were under way already. A node may refuse one, become the primary, and get the next. So it
- * refuses the next ones too, until it sees the first one of those that were sent again together (`RefusedClients`).
+ * This does not cover requests that were already in flight: a node may refuse one, become the primary, and then receive
+ * the next. The node therefore keeps refusing that client's requests until it sees the first of a group of retries
+ * (`RefusedClients`).
  *
- * Nothing is counted for a client that is not held: the open requests are read when they matter, once for all clients.
+ * No state is kept for clients that are not paused. In-flight requests are scanned on demand, in one pass for all
+ * clients.
  */
 import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { Clock } from '../../scheduling/clock.ts'
@@ -18,34 +20,34 @@ export interface ClientOrderPorts {
   readonly clock: Clock
   connectionOf(client: number): SessionConnection | undefined
   primaryId(slot: number): string | undefined
-  /** By client: the first of its requests that are under way, as a number among all forwarded requests. */
+  /** Maps each client to the sequence number of its oldest in-flight request. */
   firstOpen(): ReadonlyMap<number, number>
 }
 
 export interface Retry {
   readonly order: number
   readonly slot: number
-  /** The node that did not run it. If the slot has another primary, the request need not wait. */
+  /** The node of the failed attempt. If the slot now has a different primary, the retry delay is skipped. */
   readonly triedId: string
   send(): void
 }
 
 interface HeldClient {
-  /** Undefined: the client has left, or the node made the requests itself. */
+  /** Undefined if the client has disconnected or the requests are internal. */
   readonly connection: SessionConnection | undefined
   readonly retries: Retry[]
   readonly listeners: (() => void)[]
   isDelayed: boolean
 }
 
-/** Replies of this long a time are looked at together. */
+/** Replies that arrive within this interval are handled by a single check. */
 const LOOK_MS = 1
 
 export class ClientOrder {
   readonly #ports: ClientOrderPorts
   readonly #held = new Map<number, HeldClient>()
   #isLookDue = false
-  /** While the requests of one client leave again: the nodes that have got one. */
+  /** While one client's requests are being resent, the nodes that have been sent at least one. */
   #resentTo: Set<string> | null = null
 
   constructor(ports: ClientOrderPorts) {
@@ -60,7 +62,10 @@ export class ClientOrder {
     return this.#held.size > 0 && this.#held.has(client)
   }
 
-  /** Each request under way may come back now, and the next one of its client would go to another node. */
+  /**
+   * Pauses all clients with requests in flight. Those requests may now be refused while later ones would go to another
+   * node.
+   */
   onPrimariesChanged(): void {
     for (const client of this.#ports.firstOpen().keys()) this.#hold(client)
     this.lookSoon()
@@ -77,14 +82,14 @@ export class ClientOrder {
     })
   }
 
-  /** A request leaves again. False: it follows another one to this node, which may be refused there. */
+  /** Records a retry to this peer. Returns false if it follows another retry, which the peer might still refuse. */
   isFirstRetryTo(peerId: string): boolean {
     if (this.#resentTo?.has(peerId)) return false
     this.#resentTo?.add(peerId)
     return true
   }
 
-  /** Reads no more requests of the client until all its forwarded requests have their replies. */
+  /** Stops reading from the client until all its forwarded requests have their replies. */
   holdUntilReplies(client: number): void {
     this.#hold(client)
     this.lookSoon()
@@ -96,7 +101,7 @@ export class ClientOrder {
     this.lookSoon()
   }
 
-  /** Call it when a request is no longer under way. */
+  /** Call whenever a request is no longer in flight. */
   lookSoon(): void {
     if (this.#held.size === 0 || this.#isLookDue) return
     this.#isLookDue = true
@@ -117,7 +122,7 @@ export class ClientOrder {
     const firstOpen = this.#ports.firstOpen()
     for (const [client, held] of [...this.#held]) {
       if (held.retries.length > 0) this.#resend(held, firstOpen.get(client) ?? Number.POSITIVE_INFINITY)
-      // The requests of the node itself may never pause.
+      // Internal requests (client 0) may never drain, so do not wait for them.
       else if (!firstOpen.has(client) || client === 0) {
         this.#held.delete(client)
         held.connection?.release()
@@ -133,7 +138,7 @@ export class ClientOrder {
     this.#resentTo = new Set()
     for (const retry of retries.splice(0, count)) retry.send()
     this.#resentTo = null
-    // They may all have failed at once.
+    // All of them may have failed synchronously.
     if (count > 0) this.lookSoon()
   }
 }
@@ -145,9 +150,9 @@ interface Refusal {
   readonly untilMs: number
 }
 
-/** The clients of other nodes that this node has told that it is not the primary. */
+/** Tracks clients of other nodes whose forwarded requests this node has refused. */
 export class RefusedClients {
-  /** `keptMs`: by then the coordinator has given up what was under way. */
+  /** After `keptMs`, the coordinator has abandoned the requests that were in flight. */
   readonly limits = { countMax: 65_536, keptMs: 4000 }
   readonly #refusals = new Map<string, Refusal>()
   readonly #roles: Pick<SlotRoles, 'isTogether' | 'counters'>
@@ -174,7 +179,10 @@ export class RefusedClients {
     })
   }
 
-  /** Could this request overtake one that was refused? In a spread mesh only if that one's slot may have come here since. */
+  /**
+   * Whether this request could overtake a refused one. In sharded mode, that requires a rejected permit, or that this
+   * node has since become the primary of more slots.
+   */
   refuses(peerId: string, client: number, isFirstRetry: boolean): boolean {
     const key = `${client} ${peerId}`
     const refusal = this.#refusals.get(key)

@@ -1,11 +1,12 @@
 /**
- * Early replies [Machine]: replies to forwarded requests that a primary sends before the writes are confirmed.
+ * Tracks early replies: replies to forwarded requests that the primary sends before the writes are committed.
  *
- *   coordinator -- forward --> primary -- effects, then replies "if you have applied batch n" --> coordinator --> client
+ *   coordinator -- forward --> primary -- effects, then replies "valid if batch n was applied" --> coordinator
  *
- * If the coordinator is an owner of the slots, its copy and the primary's are a quorum. It knows at once that the writes
- * last, and need not wait until the primary has its acknowledgement. A coordinator that could not apply the batch asks for
- * the outcome. Confirmed replies are forgotten here; unconfirmed ones are kept for that question.
+ * If the coordinator owns the slots, its copy and the primary's form a quorum. It then knows immediately that the
+ * writes are committed, and can reply to the client without waiting for its acknowledgment to reach the primary. A
+ * coordinator that could not apply the batch queries the outcome. Replies to committed writes are discarded here; the
+ * others are kept for that query.
  */
 
 import { assertionFailed } from '../../assertion.ts'
@@ -18,12 +19,12 @@ const PER_MS = 1000
 
 export class EarlyReplies {
   readonly limits = { unconfirmedMax: 1024 }
-  /** Sent early, outcome still open; the value is the coordinator's question, if it has asked meanwhile. */
+  /** Early replies whose outcome is pending. The value is the responder for the coordinator's query, if one has arrived. */
   readonly #open = new Numbered<RespondForwarded | null>()
-  /** The correct replies where writes were not confirmed, oldest first. */
+  /** Corrected replies for writes that failed to commit, oldest first. */
   readonly #unconfirmed = new Map<number, Buffer>()
   #last: number
-  /** Up to this number, the outcome is no longer known. */
+  /** Outcomes up to this number have been discarded. */
   #purgedUpTo: number
 
   constructor(wallMs: number) {
@@ -31,13 +32,13 @@ export class EarlyReplies {
     this.#purgedUpTo = this.#last
   }
 
-  /** Returns the number under which the coordinator may ask for the outcome. */
+  /** Registers an early reply and returns the number by which the coordinator can query its outcome. */
   open(): number {
     this.#open.add(++this.#last, null)
     return this.#last
   }
 
-  /** An empty body: the early replies were right. Undefined: the outcome is unknown. */
+  /** Records the outcome. An empty `body` means the early replies were correct; undefined means the outcome is unknown. */
   complete(number: number, body: Buffer | undefined, length: number): void {
     const respond = this.#open.take(number)
     if (respond === undefined) assertionFailed('Early replies get one outcome.', { number })

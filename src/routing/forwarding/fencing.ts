@@ -50,13 +50,13 @@ import type { WritePermit } from './write-permit.ts'
 /** How long a write may take to start: longer than a request stays parked, and shorter than the timeout of its frame. */
 export const PERMIT_WINDOW_MS = 3500
 const TOKEN_INTERVAL_MS = 1000
-/** How often a coordinator looks for a node that can confirm a fence. */
+/** How often a coordinator polls for a node that can confirm a fence. */
 const PROBE_INTERVAL_MS = 5
 /** For probes of many slots, which would take CPU time from the recovery that they wait for, and for those that outlast a failover. */
 const SLOW_PROBE_INTERVAL_MS = 50
 const FAST_PROBES_MAX = 200
 const FEW_SLOTS_MAX = 1024
-/** In place of a list of slots: every slot. */
+/** Sentinel slot list that stands for every slot. */
 export const ALL_SLOTS: readonly number[] = []
 
 /** A write permit as its coordinator sees it. */
@@ -64,11 +64,11 @@ export interface IssuedPermit {
   generation: number
   /** On the monotonic clock of the primary. */
   deadlineMs: number
-  /** On the monotonic clock of this node: by then the deadline has certainly passed. */
+  /** The time on this node's monotonic clock by which the deadline has certainly passed. */
   expiresMs: number
 }
 
-/** What the parts that forward or admit writes need. */
+/** The subset of `Fencing` used by components that forward or admit writes. */
 export type Fences = Pick<
   Fencing,
   'issue' | 'whenFenced' | 'whenReachedOrReplaced' | 'isStale' | 'admitsSlot'
@@ -90,7 +90,7 @@ interface Probe {
   expiresMs: number
   /** The slots of these writes for which no other primary is confirmed yet. */
   readonly unconfirmed: Set<number>
-  /** The slots of some write are not known, and have yet to be added to `unconfirmed`: all of them. */
+  /** Set when a write's slots are unknown, until all slots have been added to `unconfirmed`. */
   needsAllSlots: boolean
   /** The nodes whose reply is outstanding. */
   readonly asked: Set<string>
@@ -102,11 +102,11 @@ export class Fencing {
   /** Recovering slots that a probe waits for. They are recovered first, like those of parked requests. */
   readonly awaitedSlots = new Set<number>()
   readonly #parts: FencingParts
-  /** By slot: the generation that began with its last recovery. */
+  /** For each slot, the generation that began with its last recovery. */
   readonly #recoveredIn = new Float64Array(SLOT_COUNT)
   #lastRecoveredIn = NO_GENERATION
   #tokenDueMs = 0
-  /** By peer: the probe that has not sent anything yet, which further writes may therefore join. */
+  /** For each peer, the probe that has not sent anything yet and that further writes can therefore join. */
   readonly #starting = new Map<string, Probe>()
   /** Blocking requests share probes only with each other, because their later deadline must not delay other writes. */
   readonly #startingForWaits = new Map<string, Probe>()
@@ -122,7 +122,7 @@ export class Fencing {
   onTick(nowMs: number): void {
     if (nowMs < this.#tokenDueMs) return
     this.#tokenDueMs = nowMs + TOKEN_INTERVAL_MS
-    // Probes that still wait name their slots again.
+    // Probes that are still waiting will add their slots again.
     this.awaitedSlots.clear()
     this.#parts.pool.context.fencingTokenSerial++
   }
@@ -137,7 +137,7 @@ export class Fencing {
     this.#parts.pool.announceFencingToken()
   }
 
-  /** Has any slot been recovered since the permit was issued? Only then `admitsSlot` can fail. */
+  /** Whether any slot has been recovered since the permit was issued. If not, `admitsSlot` cannot fail. */
   isStale(permit: WritePermit): boolean {
     return permit.generation < this.#lastRecoveredIn
   }
@@ -164,8 +164,8 @@ export class Fencing {
   }
 
   /**
-   * Calls `callback` once no write that was sent to the peer so far can start, perhaps within the call. `expiresMs` is that of
-   * the latest permit of the writes in question, and `slots` are their slots, or ALL_SLOTS.
+   * Calls `callback`, possibly synchronously, once no write sent to the peer so far can start. `expiresMs` is the
+   * latest permit expiry among those writes, and `slots` lists their slots or is ALL_SLOTS.
    */
   whenFenced(peerId: string, expiresMs: number, slots: readonly number[], callback: () => void): void {
     if (this.#parts.clock.monotonicMs() >= expiresMs) return callback()
@@ -275,7 +275,7 @@ export class Fencing {
     if (probe.isFenced) return
     probe.isFenced = true
     this.counters[reason]++
-    // A confirmation may arrive in the middle of a group commit, where no client must be resumed.
+    // A confirmation may arrive in the middle of a group commit, when clients must not be resumed.
     this.#parts.clock.after(0, () => {
       for (const callback of probe.callbacks) callback(reason)
       this.#parts.wake()

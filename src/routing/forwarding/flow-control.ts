@@ -1,40 +1,41 @@
 /**
- * Backpressure for clients that send long requests to other nodes faster than those nodes reply.
+ * Backpressure for clients that send large requests to other nodes faster than those nodes reply.
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { SessionConnection } from '../../session/session.ts'
 
 interface FlowLimits {
-  /** Bytes under way, of all clients together. */
+  /** Limit on in-flight bytes across all clients. */
   totalBytes: number
-  /** Bytes under way, of one client. */
+  /** Limit on in-flight bytes per client. */
   clientBytes: number
-  /** Bytes under way at first and after an idle time, when the cost of requests is not known (RFC 5681, 4.1). */
+  /** Initial window, also used after an idle period, when the cost of requests is unknown (RFC 5681, 4.1). */
   startBytes: number
-  /** Shorter requests are limited by their number alone, and their bytes are not counted here. */
+  /** Requests smaller than this are limited only by count, and their bytes are not tracked here. */
   longBytes: number
 }
 
 interface Sender {
   bytes: number
-  /** The connection that is held back; null: the client may go on. */
+  /** The paused connection, or null if the client is not paused. */
   held: SessionConnection | null
 }
 
-/** The part of the free room that one client may use. */
+/** Fraction of the free capacity that one client may use. */
 const SHARE = 1 / 8
 const MOMENT_MS = 25
 const GROWTH = 1.5
 const REST_MS = 1000
-/** A client may always have this much under way, however slow the replies are. */
+/** Minimum in-flight allowance per client, however slow the replies are. */
 const BYTES_MIN = 131_072
 
 /**
- * A client that sends long requests for other nodes faster than those reply has to wait, and no other client does. Each client
- * may use a share of the free room, so the room never runs out for others.
+ * Pauses a client that sends large forwarded requests faster than they complete, without affecting other clients. Each
+ * client may use only a fraction of the free capacity, so some always remains for the others.
  *
- * The requests of other clients queue behind those under way. So no more bytes may be under way than were answered within a
- * moment (25 ms) before. A long value is usually cheap to write, but costly where hundreds of small ones are evicted for it.
+ * Requests from other clients queue behind those in flight, so in-flight bytes are also limited to what completed in
+ * the last sample interval (25 ms). A large value is usually cheap to write, but expensive when it evicts hundreds of
+ * small ones.
  */
 export class FlowControl {
   limits: FlowLimits = {
@@ -43,12 +44,15 @@ export class FlowControl {
     startBytes: 2 ** 18,
     longBytes: 4096,
   }
-  /** Bytes of long requests under way. */
+  /** Total size of the large requests in flight. */
   bytes = 0
   readonly #connectionOf: (client: number) => SessionConnection | undefined
   readonly #monotonicMs: () => number
   readonly #senders = new Map<number, Sender>()
-  /** Bytes answered per moment, measured while requests were always under way; 0: not known yet. */
+  /**
+   * Request bytes completed per sample interval, measured while requests were continuously in flight. 0 if not yet
+   * known.
+   */
   #momentBytes = 0
   #repliedBytes = 0
   #sinceMs = 0
@@ -108,7 +112,8 @@ export class FlowControl {
       this.#momentBytes = (this.#repliedBytes * MOMENT_MS) / tookMs
       this.#measureFrom(nowMs)
     } else if (this.bytes === 0) {
-      // All was answered in less than a moment: allow more next time. The interval is too short to measure how much.
+      // Everything completed within one interval. That is too short to measure throughput, so grow the window by a
+      // fixed factor.
       this.#momentBytes = (this.#momentBytes || this.limits.startBytes) * GROWTH
     }
   }

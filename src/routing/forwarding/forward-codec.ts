@@ -1,32 +1,33 @@
 /**
- * Forward codec [Rule]: requests on their way to the primary of their keys, and the replies on their way back.
+ * Wire format for forwarded requests and their replies.
  *
- *   requests   u32 count | u32 frame | { u16 head | u32 client flags }*    | raw requests, one behind the other
- *   replies    u32 count | { u32 length }*                                 | raw replies, one behind the other
+ *   requests   u32 count | u32 frame | { u16 head | u32 client flags }*    | concatenated raw requests
+ *   replies    u32 count | { u32 length }*                                 | concatenated raw replies
  *   early      u32 2^32 - 1 | f64 batch | f64 number                       | replies
  *
- * A head is the database and some flags. Requests and replies travel as protocol bytes and are not encoded anew. The client flags tell the primary what it must
- * know of the client: its protocol, whether its reads refresh the access clock, its consistency levels, and a number that
- * tells it from other clients. A reply of length DEFERRED comes later (reply-backlog.ts). Early replies are valid once the
- * coordinator has applied a batch; else it asks for their outcome by number (early-replies.ts).
+ * `head` is a per-request header with the database index and flags. Requests and replies are sent as RESP bytes without
+ * re-encoding. The client flags carry the session state that the primary needs: the protocol version, whether reads
+ * update the access time, the consistency levels, and a number identifying the client. A reply of length DEFERRED is
+ * fetched later (reply-backlog.ts). Early replies are valid once the coordinator has applied the given batch; otherwise
+ * it queries their outcome by number (early-replies.ts).
  */
 import { copyBytes } from '../../../resp/index.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
 import type { ByteWriter } from '../../store/byte-writer.ts'
 
-/** Count of requests, and number of the frame. */
+/** Request count and frame number. */
 const PREFIX_BYTES = 8
 const HEAD_BYTES = 6
-/** Flag in the head: the request changes nothing, so it may run again or not at all. */
+/** Header flag: the request is read-only, so it can safely be rerun or skipped. */
 const IS_READ = 128
-/** Flag in the head: another primary fell silent while it may have run this request. */
+/** Header flag: another primary stopped responding while it may have been running this request. */
 const IS_FAILOVER = 64
-/** Flag in the head: the first of the requests of one client that have come back, and leave again for this node (client-order.ts). */
+/** Header flag: the first in a group of retries that one client sends to this node (client-order.ts). */
 const IS_FIRST_RETRY = 32
-/** Flag in the head: the write goes to the next primary if it leaves no trace (in-doubt-frames.ts). */
+/** Header flag: the write is retried on the next primary if its effects reach no other node (in-doubt-frames.ts). */
 export const IS_REPEATABLE = 16
-/** Flag in the head: the coordinator has promised the slot of the request to the receiver (read-index.ts). */
+/** Header flag: the coordinator has promised the request's slot to the receiver (read-index.ts). */
 export const HAS_VOTE = 256
 const DEFERRED = 0xffffffff
 
@@ -36,7 +37,7 @@ const WRITE_LEVEL_SHIFT = 2
 const READ_LEVEL_SHIFT = 4
 const IS_HTTP = 64
 const CLIENT_SHIFT = 7
-/** Two clients may get the same number: their requests then run in one common order, which is harmless. */
+/** Two clients may get the same number. Their requests are then ordered as if from one client, which is harmless. */
 export const CLIENTS = 2 ** 24
 
 export interface ClientFlags {
@@ -59,27 +60,27 @@ export function clientFlagsOf(session: Readonly<ClientFlags>): number {
   )
 }
 
-/** The place in LEVELS. */
+/** Returns the level's index in LEVELS. */
 function numberOf(level: Level): number {
   return level === 'one' ? 0 : level === 'quorum' ? 1 : 2
 }
 
-/** Several times as fast as the method of Buffer. */
+/** Several times faster than `Buffer.readUInt32LE`. */
 function u32At(bytes: Buffer, at: number): number {
   return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0
 }
 
-/** The same flags for a request that the node itself makes. */
+/** Clears the client number, marking the request as internal. */
 export function withoutClient(clientFlags: number): number {
   return clientFlags % 2 ** CLIENT_SHIFT
 }
 
-/** The client's number; 0: the request was made by the node itself. */
+/** Returns the client number, or 0 for an internal request. */
 export function clientOf(clientFlags: number): number {
   return clientFlags >>> CLIENT_SHIFT
 }
 
-/** The latest id with this client number that `isKnown`; undefined: the client has left. */
+/** Returns the latest id with this client number that satisfies `isKnown`, or undefined if the client has disconnected. */
 export function idOfClient(
   client: number,
   latestId: number,
@@ -108,7 +109,7 @@ export function writeHead(head: number, clientFlags: number, heads: ByteWriter):
   heads.u32(clientFlags)
 }
 
-/** The head of request `i` of a frame. */
+/** Returns the header of request `i` in a frame. */
 export function headAt(heads: Buffer, i: number): number {
   return heads[i * HEAD_BYTES]! | (heads[i * HEAD_BYTES + 1]! << 8)
 }
@@ -129,7 +130,7 @@ export function isRepeatable(head: number): boolean {
   return (head & IS_REPEATABLE) !== 0
 }
 
-/** Is any request of this well-formed frame repeatable? */
+/** Whether any request in the frame is repeatable. The frame must be well-formed. */
 export function hasRepeatable(body: Buffer, start: number, end: number): boolean {
   for (let at = rawsAt(body, start, end) - HEAD_BYTES; at >= start + PREFIX_BYTES; at -= HEAD_BYTES)
     if (isRepeatable(body[at]!)) return true
@@ -178,7 +179,7 @@ export function writeRequests(
   body.raw(raws.bytes, 0, raws.length)
 }
 
-/** A body of one request. */
+/** Builds a frame body containing a single request. */
 export function requestBody(head: number, clientFlags: number, raw: Buffer): Buffer {
   const body = Buffer.allocUnsafe(PREFIX_BYTES + HEAD_BYTES + raw.length)
   body.writeUInt32LE(1, 0)
@@ -189,7 +190,7 @@ export function requestBody(head: number, clientFlags: number, raw: Buffer): Buf
   return body
 }
 
-/** Where the raw requests begin; -1: the body is malformed. */
+/** Returns the offset of the raw requests, or -1 if the body is malformed. */
 export function rawsAt(body: Buffer, start = 0, end = body.length): number {
   if (end - start < PREFIX_BYTES) return -1
   const at = start + PREFIX_BYTES + countOf(body, start) * HEAD_BYTES
@@ -204,7 +205,7 @@ export function frameNumberOf(body: Buffer, start = 0): number {
   return u32At(body, start + 4)
 }
 
-/** Copies the heads of a well-formed frame: into `spare`, if they fit. */
+/** Copies the request headers of a well-formed frame, reusing `scratch` if they fit. */
 export function copyHeads(body: Buffer, start: number, spare: Buffer): Buffer {
   const length = countOf(body, start) * HEAD_BYTES
   const heads = length <= spare.length ? spare : Buffer.allocUnsafe(2 * length)
@@ -236,7 +237,7 @@ export function writeReplies(
   body.raw(bytes, from, start)
 }
 
-/** In place of the count: a frame before this one is missing, so this one was not run. The last frame taken follows. */
+/** Sentinel count: this frame was not run because an earlier one is missing. Followed by the last accepted frame number. */
 const OUT_OF_ORDER = 0xfffffffe
 const OUT_OF_ORDER_BYTES = 8
 
@@ -245,13 +246,13 @@ export function writeOutOfOrder(lastTaken: number, body: ByteWriter): void {
   body.u32(lastTaken)
 }
 
-/** Number of the last frame that the peer has taken; undefined: no frame is missing. */
+/** Returns the last frame number that the peer accepted, or undefined if this is not an out-of-order response. */
 export function lastTakenOf(bytes: Buffer, start: number, end: number): number | undefined {
   if (end - start !== OUT_OF_ORDER_BYTES || u32At(bytes, start) !== OUT_OF_ORDER) return undefined
   return u32At(bytes, start + 4)
 }
 
-/** In place of the count: early replies follow. */
+/** Sentinel count: early replies follow. */
 const EARLY = 0xffffffff
 export const EARLY_BYTES = 4 + 8 + 8
 
@@ -261,7 +262,7 @@ export function writeEarly(batch: number, number: number, body: ByteWriter): voi
   body.f64(number)
 }
 
-/** Undefined: these replies are final. */
+/** Parses the early-reply prefix. Returns undefined if the replies are final. */
 export function earlyOf(
   bytes: Buffer,
   start: number,
@@ -271,7 +272,10 @@ export function earlyOf(
   return { batch: bytes.readDoubleLE(start + 4), number: bytes.readDoubleLE(start + 12) }
 }
 
-/** Where the first reply begins, then where each reply ends; undefined: these bytes are not `count` replies. */
+/**
+ * Returns the start offset of the first reply followed by the end offset of each reply, or undefined unless the bytes
+ * hold exactly `count` replies.
+ */
 export function replyEndsOf(
   bytes: Buffer,
   start: number,
@@ -292,7 +296,7 @@ export function replyEndsOf(
   return at === end ? ends : undefined
 }
 
-/** A copy of the only reply; undefined: these bytes are not one reply. */
+/** Returns a copy of the reply, or undefined unless the bytes hold exactly one. */
 export function replyOf(bytes: Buffer, end: number): Buffer | undefined {
   const ends = replyEndsOf(bytes, 0, end, 1)
   return ends === undefined ? undefined : Buffer.from(bytes.subarray(ends[0]!, ends[1]!))

@@ -1,5 +1,6 @@
 /**
- * Forward frame [Data]: the requests of one round that travel to one node, kept until each of them has its reply.
+ * Data structures for a forward frame: the requests sent to one node in one event loop iteration, kept until all have
+ * replies.
  */
 import { empty } from '../../scheduling/reused-lists.ts'
 import type { Session, SessionConnection, SessionTracer } from '../../session/session.ts'
@@ -7,31 +8,34 @@ import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Span } from '../../tracing/spans.ts'
 import type { Traceparent } from '../../tracing/traceparent.ts'
 
-/** The attempts that a request has behind it. */
+/** A request's retry history. */
 export interface Tries {
   readonly count: number
-  /** The primary that fell silent while it may have run the request; undefined: none has. */
+  /** The primary, if any, that stopped responding while it may have been running the request. */
   readonly silentId: string | undefined
-  /** The primary whose process has ended without a trace of this write (in-doubt-frames.ts). */
+  /** The primary that crashed before this write's effects reached any other node (in-doubt-frames.ts). */
   readonly endedId?: string
   /** How often a primary has refused the write because its permit was no longer valid (fencing.ts). */
   readonly fencedCount?: number
-  /** The `order` of the first attempt, from the second one on. */
+  /** The `order` of the first attempt. Set only on retries. */
   readonly order?: number
 }
 
 export const NO_TRIES: Tries = { count: 0, silentId: undefined }
 
-/** Would this node be the second one to run a request that may have ended the first? */
+/** Whether `nodeId` would be the second node to run a request that may have crashed the first. */
 export function isFailover({ silentId }: Tries, nodeId: string): boolean {
   return silentId !== undefined && silentId !== nodeId
 }
 
-/** Receives the reply: a client's connection, or an object that joins several replies. */
+/** Receives the reply. Either a client connection or an object that merges several replies. */
 export interface ReplyTaker extends Pick<SessionConnection, 'fillReply'> {
-  /** The same for the reply in replies[start, end), without the cost of a Buffer view for each short reply. */
+  /** Like `fillReply` for replies[start, end), which avoids allocating a Buffer view for each small reply. */
   fillSpan?(place: number, replies: Buffer, start: number, end: number): void
-  /** The same for bytes that are valid during the call only. False: nothing was done, and the reply needs bytes of its own. */
+  /**
+   * Like `fillSpan`, for bytes that are valid only during the call. Returns false and does nothing if the reply must be
+   * copied.
+   */
   sendSpan?(place: number, replies: Buffer, start: number, end: number): boolean
   /** Takes back a request that was not run. Without this method, the request is sent to the slot's current primary. */
   reroute?(place: number, tries: Tries, raw: Buffer): void
@@ -45,29 +49,32 @@ export interface ForwardItem {
   place: number
   slot: number
   isWrite: boolean
-  /** False: it may use keys of other slots too. */
+  /** If false, the request may also access keys in other slots. */
   isOneKey: boolean
-  /** It has several keys, or may have, but all of them lie in `slot`. */
+  /** The request may have several keys, but all of them are in `slot`. */
   isOneSlot: boolean
-  /** It is unlikely to end a process (`isPlain` in slot-rule.ts), and it publishes no message. */
+  /** The request is unlikely to crash a process (see slot-rule.ts) and publishes no message. */
   isPlain: boolean
   database: number
   clientFlags: number
   tries: Tries
-  /** The client, and this request's number in its session; null: it is unknown whether the client has sent more requests since. */
+  /**
+   * The client's session and this request's number in it. Null if it is unknown whether the client has sent more
+   * requests since.
+   */
   origin: Session | null
   request: number
-  /** Its number among all forwarded requests, and whether it has its reply. */
+  /** Sequence number among all forwarded requests. */
   order: number
   isDone: boolean
   /** The raw request is bytes [start, end) of its frame's `raws`. */
   start: number
   end: number
-  /** Only for a sampled request: its context, and the span of this attempt. */
+  /** The trace context and this attempt's span. Set only for sampled requests. */
   trace: { readonly parent: Traceparent; readonly span: Span | null } | undefined
 }
 
-/** Items are made only here, so that they have one shape. */
+/** All items are created here so that they share one V8 hidden class. */
 export function newItem(fields?: Partial<ForwardItem>): ForwardItem {
   const item: ForwardItem = {
     taker: UNHEARD,
@@ -91,7 +98,7 @@ export function newItem(fields?: Partial<ForwardItem>): ForwardItem {
   return fields === undefined ? item : Object.assign(item, fields)
 }
 
-/** Makes an item that has its reply ready for another request. It keeps no client alive. */
+/** Resets a completed item for reuse and drops its references to the client. */
 export function clearItem(item: ForwardItem): void {
   item.taker = UNHEARD
   item.origin = null
@@ -105,26 +112,26 @@ export interface ForwardTracer {
   /** Sets `trace` if the request is sampled. */
   onAttempt(peerId: string, item: ForwardItem): void
   beforeSend(frame: Frame): void
-  /** A well-formed frame of requests has arrived. Null: none of them is traced. */
+  /** Called when a well-formed request frame arrives. Returns null if none of its requests is traced. */
   onFrame(peerId: string, body: Buffer): FrameTracer | null
 }
 
 export interface FrameTracer extends SessionTracer {
-  /** `body`: the replies, early or final; undefined: the requests were malformed. */
+  /** `body` holds the early or final replies, or is undefined if the requests were malformed. */
   onReplies(body: Buffer | undefined, length: number): void
 }
 
 export class Frame {
-  /** Number of this frame among all that this node sends. */
+  /** Sequence number among all frames that this node sends. */
   number = 0
-  /** The peer, and the number of the frame sent to it before this one; 0: none. */
+  /** The destination, and the number of the previous frame sent to it (0 if none). */
   peerId = ''
   previous = 0
-  /** How often this frame was not run because a frame before it was missing. */
+  /** How many times this frame was rejected because an earlier frame was missing. */
   resendCount = 0
   /** Requests that have no reply yet. */
   openCount = 0
-  /** The reply to the frame has come; replies that are still missing are deferred. */
+  /** The reply frame has arrived. Any replies still missing are deferred. */
   hasReply = false
   /** The frame got no reply, and may have run. It is never sent again. */
   isInDoubt = false

@@ -1,10 +1,11 @@
 /**
- * Forward protocol [Machine]: the frames that carry requests to the primary of their keys, and their replies, on both sides.
+ * Implements both sides of the peer protocol that carries requests to the primary of their keys and returns the
+ * replies.
  *
- *   `forward`   the primary takes frames in sequence (frame-order.ts), and gives each request to dispatch, as a connection does
- *               with the request of a client (forwarded-requests.ts). The replies may leave early (early-replies.ts).
- *   `outcome`   the coordinator could not apply the effects of early replies, and requests their outcome
- *   `fetch`     the coordinator requests long replies that the primary has kept back (reply-backlog.ts)
+ * - `forward`: the primary accepts frames in sequence (frame-order.ts) and dispatches each request as a client
+ *   connection would (forwarded-requests.ts). Replies may be sent before the commit (early-replies.ts).
+ * - `outcome`: the coordinator could not apply the effects that early replies depend on, and queries their outcome.
+ * - `fetch`: the coordinator requests large replies that the primary has deferred (reply-backlog.ts).
  */
 
 import { Args, SlabPool, Spares } from '../../../resp/index.ts'
@@ -73,11 +74,11 @@ export interface ProtocolParts extends MeshContext {
   readonly held: HeldLeases
   readonly tracer: ForwardTracer | null
   memberIds(): Iterable<string>
-  /** Calls `run` when this round of the event loop has ended, and no long script runs. */
+  /** Calls `run` after the current event loop iteration, once no long-running script is active. */
   soon(run: () => void): void
 }
 
-/** The parts that need the forwards, and are therefore created later. They are not read before the first request. */
+/** Components that depend on `Forwards` and are therefore created later. Not accessed before the first request. */
 export interface RequestListeners {
   readonly router: Pick<RequestRouter, 'onTurnStart' | 'onTurnEnd'> & { onRoom(): void }
   readonly scatterGather: { divide(item: ForwardItem, request: Buffer): boolean }
@@ -97,8 +98,8 @@ interface FrameCall {
 const SPARES_MAX = 64
 const DEADLINE_MS = 4000
 /**
- * Each forwarded frame holds a buffer until its writes are confirmed. While an owner is away there are many such frames, and
- * large buffers would leave the process larger for good.
+ * Each forwarded frame holds a buffer until its writes commit. Such frames pile up while an owner is unreachable, and
+ * large buffers would permanently inflate the process's memory footprint.
  */
 const [SLABS_MAX, SLAB_BYTES, SMALL_SLAB_BYTES] = [512, 16_384, 1024]
 
@@ -114,7 +115,7 @@ export class ForwardProtocol {
   readonly #early: EarlyReplies
   readonly #order: FrameOrder
   readonly #outOfOrder = new ByteWriter()
-  /** Early replies, to be sent once the effects of their writes are on their way. */
+  /** Frames whose early replies go out once the effects of their writes have been sent. */
   readonly #toSend: ServedFrame[] = []
   readonly #frames: Spares<ServedFrame> = new Spares(SPARES_MAX, () => {
     const { backlog, host, refused } = this
@@ -182,7 +183,7 @@ export class ForwardProtocol {
       ...parts,
       inDoubt: this.inDoubt,
       fences: this.fencing,
-      // In a spread mesh every node would have to tell all others of the frames of all others.
+      // In sharded mode, every node would have to broadcast which frames it has accepted from every other node.
       mayRepeat: () => roles.isTogether && !pool.context.identity.isEdge,
       votesFor: (peerId, slot) =>
         roles.isTogether && roles.ownsAll
@@ -209,7 +210,7 @@ export class ForwardProtocol {
     })
   }
 
-  /** A peer with an edge key may do what the user of that key may. All other peers have checked their clients themselves. */
+  /** A peer with an edge key has the permissions of that key's user. All other peers authorize their own clients. */
   userOf(peerId: string): User {
     const { node, pool } = this.#parts
     if (pool.isTrusted(peerId)) return TRUSTED
@@ -217,14 +218,20 @@ export class ForwardProtocol {
     return name !== undefined && node.users.isKnown ? node.users.ofEdgeKey(name) : powerlessUser(name ?? '')
   }
 
-  /** Forwarded frames wait for a long script, and get here only once it counts as busy. */
+  /**
+   * During a long-running script, forwarded frames are queued and only get here once the script exceeds the busy
+   * threshold.
+   */
   #onRequest(session: Session, args: Args): void {
     const { long } = this.#parts.node.scripting
     if (long === null) this.#dispatch(session, args)
     else session.writer.error(this.#listeners.internal.refusalOf(args, long.busyError))
   }
 
-  /** The request inside a wrapper, whose user the session then has. A malformed wrapper stays, and is an unknown command. */
+  /**
+   * Unwraps a request and switches the session to the user named in the wrapper. A malformed wrapper is returned
+   * unchanged and fails as an unknown command.
+   */
   #unwrap(session: Session, args: Args): Args {
     const raw = unwrapped(args)
     const inner = raw && requestIn(raw)
@@ -234,7 +241,7 @@ export class ForwardProtocol {
     return inner!
   }
 
-  /** Runs a request that has waited. It is a turn of its own: without the end of that turn, a write would get no reply. */
+  /** Runs a parked request in its own turn. Without the end-of-turn hooks, a write would never get its reply. */
   resume(session: Session, args: Args): void {
     const { connection } = session
     if (connection instanceof Forwarded && (connection.refusesResumed() || connection.defersResumed(args)))
@@ -246,7 +253,7 @@ export class ForwardProtocol {
     this.#listeners.router.onTurnEnd(session)
   }
 
-  /** The commands that only nodes send have no row in the table of commands, so that no client finds them. */
+  /** Internal commands are kept out of the command table so that clients cannot call them. */
   #dispatch(session: Session, args: Args): void {
     const { dispatch } = this.#parts
     const { length } = session.writer
@@ -298,7 +305,10 @@ export class ForwardProtocol {
     })
   }
 
-  /** Called after the effects of this round were sent: the requesting node applies them before it reads the early replies. */
+  /**
+   * Called after this iteration's effects have been sent, so that the coordinator applies them before it reads the
+   * early replies.
+   */
   flush(): void {
     const count = this.#toSend.length
     for (let at = 0; at < count; at++) this.#toSend[at]!.replyEarly()
@@ -342,14 +352,17 @@ export class ForwardProtocol {
     else this.#awaitOutcome(peerId, early.number, Buffer.from(bytes.subarray(start, end)), callback)
   }
 
-  /** The session of this node that other nodes know by this number. */
+  /** Looks up a local session by the client number used in forwarded requests. */
   sessionOf(client: number): Session | undefined {
     const { clients } = this.#parts.node
     const id = idOfClient(client, clients.latestId, (one) => clients.get(one) !== undefined)
     return id === undefined ? undefined : clients.get(id)
   }
 
-  /** Asks the primary if its early replies hold: this node has not applied the effects they depend on. */
+  /**
+   * Queries the primary for whether its early replies are valid, because this node has not applied the effects they
+   * depend on.
+   */
   #awaitOutcome(
     peerId: string,
     number: number,

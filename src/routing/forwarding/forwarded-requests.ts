@@ -1,9 +1,9 @@
 /**
- * Forwarded requests [Machine]: runs the requests of one frame from another node, in order, and sends all replies together.
+ * Runs the requests of one forwarded frame in order and sends all replies together.
  *
- * For its session, this object takes the place of a client's connection. If a request has to wait, so do those behind it.
- * When all have run, the replies go back: at once if nothing was written, otherwise when enough owners have confirmed.
- * Replies that were not confirmed are replaced by errors.
+ * This object acts as the client connection of its session. A request that has to wait blocks those behind it. Once all
+ * have run, the replies are sent: immediately if nothing was written, otherwise after enough owners have acknowledged.
+ * Replies to writes that fail to commit are replaced with errors.
  */
 
 import {
@@ -55,10 +55,10 @@ export interface ForwardedHost {
     GrantedLeases,
     'count' | 'lastNumber' | 'isStable' | 'join' | 'hasOtherHolders' | 'onForwardedWrites'
   >
-  /** The user against which the requests of this peer are checked. */
+  /** Returns the ACL user that this peer's requests are authorized against. */
   userOf(peerId: string): User
   onRequest(session: Session, args: Args): void
-  /** True: `onAhead` is told which requests follow. Only a hint. */
+  /** Whether to pass upcoming requests to `onAhead`. This is only an optimization hint. */
   wantsScan?(): boolean
   onAhead?(scan: RequestScan): void
   monotonicMs(): number
@@ -66,48 +66,57 @@ export interface ForwardedHost {
   onTurnEnd(session: Session): void
 }
 
-/** Replies of single requests are usually short, and many wait for confirmation: their buffers begin small. */
+/**
+ * Returns a host with small initial buffers. Replies to single requests are usually short, and many may be awaiting a
+ * commit.
+ */
 export function withSmallBuffers(host: ForwardedHost): ForwardedHost {
   return { ...host, slabs: new SlabPool(1024, 512) }
 }
 
 /**
- * The body is copied within the call; `undefined`: the frame held malformed requests. After early replies, an empty body
- * says that they were right.
+ * Sends the replies, copying `body` before it returns. `body` is undefined if the frame contained malformed requests.
+ * After early replies, an empty body means that they were correct.
  */
 export type RespondForwarded = (body: Buffer | undefined, length: number) => void
 
-/** After more requests the lists of a frame are too long to be kept. */
+/** A frame with more requests is not reused, because its arrays have grown too large. */
 const REUSED_COUNT_MAX = 4096
 const STALE_SIGNAL = markSignal(Buffer.from(STALE), 0)
 
 /**
- * Decides which requests of a frame run at once, and which replies leave with the reply to the frame (reply-backlog.ts).
- * Without flow control, all do.
+ * Decides which requests in a frame run immediately and which replies are included in the reply frame
+ * (reply-backlog.ts). Without flow control, nothing is deferred.
  */
 export interface ReplyFlowControl {
-  /** Replies of a frame up to this length need no decision. */
+  /** Size checks are skipped until the frame's replies exceed this many bytes. */
   readonly replyBytes: number
-  /** Requests of this peer's clients are waiting, so `defers` has to check each new one. */
+  /** Whether `tryDefer` must be called for every request, for example because this peer already has deferred requests. */
   readonly isBehind: boolean
-  /** So many bytes are queued for this peer that long replies leave later. */
+  /** Whether the peer's send queue is so full that large replies must be deferred. */
   readonly isFull: boolean
-  /** Called before a request runs. True: the request is kept, and runs later. */
+  /** Called before a request runs. Returns true if the request was queued to run later. */
   defers(at: number, heads: Buffer, ends: readonly number[], args: Args): boolean
-  /** The same for a request that was parked. Earlier ones of its client may have been deferred meanwhile. */
+  /** Like `tryDefer`, for a parked request. Earlier requests from its client may have been deferred in the meantime. */
   defersResumed(at: number, heads: Buffer, args: Args): boolean
-  /** Called after a request, once the replies are long. `bytes`: its own reply. True: the request runs again later. */
+  /**
+   * Called after each request once `replyBytes` is exceeded, with the size of that request's reply. Returns true if the
+   * reply must be discarded and the request will be rerun later.
+   */
   takesBack(at: number, heads: Buffer, args: Args, bytes: number): boolean
-  /** The replies of the frame are so long now, and may have to wait for other owners; 0: they have left, or are kept. */
+  /**
+   * Reports the size of the frame's buffered replies, which may have to wait for a quorum. 0 once they are sent or in
+   * the backlog.
+   */
   count(frameBytes: number): void
-  /** Called before the reply to the frame leaves. True: this reply is kept, and with it the buffer that holds it. */
+  /** Called before the reply frame is sent. Returns true if this reply was deferred, which retains its buffer. */
   holds(at: number, heads: Buffer, replies: Buffer, start: number, end: number): boolean
 }
 
-/** Shared by all frames: it is filled and sent within one call. */
+/** Shared by all frames, which is safe because it is filled and sent synchronously. */
 const answer = new ByteWriter()
 
-/** Reads the requests of a frame. Most frames have run when the next one comes, which then reuses the reader. */
+/** Parser state for one frame. Pooled, because most frames finish before the next one arrives. */
 class Reader {
   readonly parser = new RequestParser(defaultParserLimits())
   readonly args = new Args()
@@ -128,11 +137,14 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   readonly isTls = false
   readonly certificateName = ''
   remoteAddress = ''
-  /** Null: the requests did not come in a sequence of frames. */
+  /** Null if the requests are not part of an ordered sequence of frames. */
   refused: RefusedClients | null = null
   /** The conditions under which the writes of this frame may start. */
   permit = LOCAL_PERMIT
-  /** The replies will name the last batch that the coordinator must have (rule 1 of granted-leases.ts). */
+  /**
+   * Whether the replies carry the number of the last batch that the coordinator must have (rule 1 of
+   * granted-leases.ts).
+   */
   namesLastBatch = false
   readonly #host: ForwardedHost
   readonly #respond: RespondForwarded
@@ -141,17 +153,17 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   #count = 0
   #user: User
   #heads: Buffer = NOTHING
-  /** Where each reply ends. */
+  /** End offset of each reply. */
   readonly #ends: number[] = []
-  /** Which replies depend on other owners, and what each of them waits for. */
+  /** Indexes of the replies that depend on other owners, and what each one waits for. */
   readonly #held: number[] = []
   readonly #waits: number[] = []
-  /** Which replies come later. */
+  /** Indexes of the deferred replies. */
   readonly #deferred: number[] = []
   #flow: ReplyFlowControl | null = null
   readonly #barrier = new Barrier(false, this)
   #isHeld = false
-  /** Other parts may refer to this frame or its session. */
+  /** Other components may hold a reference to this frame or its session, so it must not be reused. */
   #isKnownOutside = false
   #sharedBatch = 0
   #writeCount = 0
@@ -171,7 +183,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     this.#user = this.session.user
   }
 
-  /** Takes a well-formed frame. Call `run` before its bytes change. */
+  /** Loads a frame, which must be well-formed. Call `run` before its bytes change. */
   begin(
     remoteAddress: string,
     body: Buffer,
@@ -191,7 +203,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     return this
   }
 
-  /** The replies have left, and nothing unusual has happened: `begin` may take another frame. */
+  /** Whether the replies have been sent and no state is left over, so that `begin` can load another frame. */
   get isReusable(): boolean {
     const isUsual = !this.#isKnownOutside && this.#reader === null && this.#count <= REUSED_COUNT_MAX
     return this.#isOver && isUsual && this.session.transaction === null
@@ -208,33 +220,39 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     empty(this.#deferred)
   }
 
-  /** Of the request that runs or waits. */
+  /** Index of the running or waiting request. */
   get requestIndex(): number {
     return this.#ends.length
   }
 
-  /** The coordinator, if the request that runs has its vote. */
+  /** The coordinator's id, if the current request carries its vote. */
   get voterId(): string | undefined {
     return (headAt(this.#heads, this.#ends.length) & HAS_VOTE) === 0 ? undefined : this.remoteAddress
   }
 
-  /** The permit of the request that runs or waits; undefined: it is a read, which may run at any time. */
+  /** The current request's permit. Undefined for reads, which may run at any time. */
   get writePermit(): WritePermit | undefined {
     return isRead(headAt(this.#heads, this.#ends.length)) ? undefined : this.permit
   }
 
-  /** Have all requests run? Their writes may still be unconfirmed. */
+  /** Whether all requests have run. Their writes may still be uncommitted. */
   get hasRun(): boolean {
     return this.#isOver || this.#ends.length === this.#count
   }
 
-  /** All writes are confirmed as soon as the coordinator has applied this batch; 0: that is not enough. */
+  /**
+   * The batch whose application on the coordinator commits all writes, or 0 if the coordinator's copy is not
+   * sufficient.
+   */
   get sharedBatch(): number {
     const isWhole = this.hasRun && !this.#isOver && this.#deferred.length === 0 && !this.#mayHold
     return isWhole ? this.#sharedBatch : 0
   }
 
-  /** Sends the replies before the writes are confirmed; the outcome follows under `number`. `send` copies the bytes. */
+  /**
+   * Sends the replies before the writes commit. The outcome is later recorded under `number`. `send` must copy the
+   * bytes.
+   */
   replyEarly(number: number, send: (body: Buffer, length: number) => void): void {
     if (this.#isSentEarly || this.#isOver) assertionFailed('A frame gets its replies only once.', { number })
     if (this.#sharedBatch === 0) assertionFailed('Early replies identify the batch that commits them.')
@@ -265,7 +283,10 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     else this.#answer()
   }
 
-  /** Any reply of the frame may show any write, or tell its client that an earlier one is done. */
+  /**
+   * Waits for lease holders, since any reply in the frame may expose any write or imply that an earlier one has
+   * completed.
+   */
   #awaitHolders(): void {
     const { leases } = this.#host
     if (this.#writeCount > 0) leases.onForwardedWrites(this.remoteAddress, this.#writeCount)
@@ -282,12 +303,12 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     this.#isWaiting = this.#isKnownOutside = true
   }
 
-  /** The waiting request gets its reply before the caller returns, and the caller then calls `markDirty`. */
+  /** The caller must synchronously write the waiting request's reply and then call `markDirty`. */
   unblock(): void {
     this.#isWaiting = false
   }
 
-  /** The waiting request may go on. True: it is deferred, and must not run now. */
+  /** Called before a parked request resumes. Returns true if it was deferred and must not run now. */
   defersResumed(args: Args): boolean {
     if (!this.#flow?.defersResumed(this.#ends.length, this.#heads, args)) return false
     this.#deferred.push(this.#ends.length)
@@ -316,8 +337,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 
   /**
-   * The router calls this for each reply that depends on other owners (`waitOf`). `batch`: the reply is confirmed once the coordinator
-   * has applied all batches up to this one; 0: that is not enough.
+   * Called by the router for each reply that depends on other owners (`waitOf`). If `batch` is nonzero, the reply is
+   * valid as soon as the coordinator has applied all batches up to that one.
    */
   barrierFor(wait: number, batch = 0): Barrier {
     if (this.#ends.length >= this.#count) assertionFailed('Only a running request joins a barrier.')
@@ -376,7 +397,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     this.#end(undefined)
   }
 
-  /** False: the frame holds fewer requests than it announced. */
+  /** Runs the next request. Returns false if the frame holds fewer requests than its count says. */
   #runNext(wantsScan: boolean): boolean {
     const { session } = this
     const { args, parser, scan } = this.#reader!
@@ -433,13 +454,13 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     return true
   }
 
-  /** The requests that are left outlive the bytes of the frame: copy them. */
+  /** Copies the remaining requests, because they outlive the frame's buffer. */
   #keepRest(): void {
     this.#reader!.args.clear()
     this.#reader!.parser.endOfChunk()
   }
 
-  /** All requests have been read: the reader can be reused. */
+  /** Returns the reader to the pool once all requests have been read. */
   #giveReader(): void {
     const reader = this.#reader!
     this.#reader = null
@@ -461,13 +482,13 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     this.#end(answer.bytes, answer.length, isHeld && replies === this.session.writer.bytes)
   }
 
-  /** Are the replies so long, or so many bytes queued for the peer, that some replies may have to leave later? */
+  /** Whether some replies may have to be deferred, because of their size or a full send queue. */
   get #mayHold(): boolean {
     const flow = this.#flow
     return flow !== null && (flow.isFull || this.session.writer.length > flow.replyBytes)
   }
 
-  /** False: no reply was held back. */
+  /** Offers each reply to flow control, and returns whether any was deferred. */
   #hold(flow: ReplyFlowControl, replies: Buffer, ends: readonly number[]): boolean {
     const deferred = this.#deferred
     const before = deferred.splice(0)
@@ -482,7 +503,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     return deferred.length > before.length
   }
 
-  /** `isKept`: the backlog still reads the buffer of the replies, so it is not reused. */
+  /** If `isRetained`, the backlog still references the reply buffer, so it is not recycled. */
   #end(body: Buffer | undefined, length = 0, isKept = false): void {
     if (this.#isOver) return
     this.#isOver = true
@@ -492,7 +513,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 }
 
-/** The permit of the session's current request; undefined: the request is no forwarded write. */
+/** Returns the permit of the session's current request, or undefined if that is not a forwarded write. */
 export function writePermitOf({ connection }: Session): WritePermit | undefined {
   return connection instanceof Forwarded ? connection.writePermit : undefined
 }

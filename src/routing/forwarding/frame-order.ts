@@ -1,12 +1,12 @@
 /**
- * Frame order [Machine]: takes a peer's frames of requests only in the order in which they were sent (go-back-N).
+ * Accepts a peer's request frames only in the order they were sent (go-back-N).
  *
- *   1 2 x 4 5   3 is missing: 4 and 5 are not run, and the sender learns that 2 was the last frame taken
- *   3' 4' 5'    so the sender sends 3 and all frames after it again, under new numbers
+ *   1 2 x 4 5   3 is missing: 4 and 5 are not run, and the reply says that 2 was the last frame accepted
+ *   3' 4' 5'    the sender resends 3 and all later frames under new numbers
  *
- * TCP loses no frame, but a frame is missing when its link has broken, or when the receiver had no room for it.
- * So no request overtakes another one of its client, and none is run twice. A frame that comes late, on a link that was
- * given up, is not run any more.
+ * TCP does not drop frames, but one can still go missing when its link fails or the receiver is overloaded. Sequencing
+ * ensures that a client's requests are neither reordered nor run twice. A frame that arrives late on an abandoned link
+ * is not run.
  */
 interface Taken {
   readonly birth: number
@@ -18,22 +18,23 @@ export class FrameOrder {
   readonly #taken = new Map<string, Taken>()
   readonly #isLinked: (peerId: string) => boolean
 
-  /** Is there a link to this peer? Frames of the peer may still be under way on it. */
+  /** `isLinked` reports whether there is a link to the peer, on which frames may still be in flight. */
   constructor(isLinked: (peerId: string) => boolean) {
     this.#isLinked = isLinked
   }
 
-  /** Number of the last frame taken from this peer since its start at `birth`; 0: none. */
+  /** Returns the number of the last frame accepted from this generation of the peer, or 0. */
   lastOf(peerId: string, birth: number): number {
     const taken = this.#taken.get(peerId)
     return taken?.birth === birth ? taken.last : 0
   }
 
-  /** False: a frame before this one is missing, so this one must not run. */
+  /** Accepts the frame if it is next in sequence. If this returns false, the frame must not run. */
   takes(peerId: string, birth: number, previous: number, number: number): boolean {
     let taken = this.#taken.get(peerId)
     if (taken?.birth !== birth) {
-      // The peer has restarted; `birth` may be lower if its clock was set back. Both lives are never linked at once.
+      // The peer has restarted. Its generation may be lower if its clock was set back. Two generations are never linked
+      // at the same time.
       if (previous !== 0) return false
       taken = this.#open(peerId, birth)
     }
@@ -42,7 +43,7 @@ export class FrameOrder {
     return true
   }
 
-  /** Above the limit, forget the oldest peer that has no link. */
+  /** Starts tracking a peer. If that exceeds the limit, evicts the oldest peer without a link. */
   #open(peerId: string, birth: number): Taken {
     const taken = { birth, last: 0 }
     this.#taken.delete(peerId)

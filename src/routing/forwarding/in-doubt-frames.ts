@@ -1,22 +1,26 @@
 /**
- * In-doubt frames [Machine]: finds out which forwarded frames have left no trace, after the process of their primary has ended.
+ * After a primary crashes, determines which forwarded frames had no effect on any surviving node and can safely be
+ * retried.
  *
- * WHY. A coordinator cannot tell from a closed link whether a write has run, so it closes the client's connection. But mostly the
- * write has not run: a killed process keeps its sockets for some milliseconds, and every busy client sends it one more request. Some
- * programs do not survive that. A worker of Celery has popped a task by then, and forgets it.
+ * THE PROBLEM. A closed link does not reveal whether a write has run, so the coordinator closes the client's
+ * connection. Usually the write has not run: a killed process keeps its sockets open for a few milliseconds, and every
+ * busy client sends it one more request. Some applications cannot cope with the disconnect. A Celery worker, for
+ * example, loses the task that it has already popped.
  *
- * THE RULE. A write outlives its primary only in frames that the primary has sent after it took the write.
- *   1. Before any further frame, each link tells its peer the last frame that this node has taken from each coordinator. Only
- *      frames with repeatable writes count (forwarding.ts).
- *   2. When the primary's port refuses a connection, its process has ended. What a node has been told until then is final.
- *   3. The coordinator asks all other members. A frame after the last one that any of them names is lost with the process,
- *      whether it has run there or not. So its writes may go to the next primary.
- * If a member is silent or was told nothing, or a link to the primary is up again, all outcomes stay open.
+ * THE RULES. A write can only survive its primary through frames that the primary sent after accepting the write.
+ * 1. Before sending any further frame, each link reports the last frame that this node has accepted from each
+ *    coordinator. Only frames with repeatable writes count (forwarding.ts).
+ * 2. When the primary's port refuses a connection, its process has exited. The reports received by then are final.
+ * 3. The coordinator queries all other members. Any frame after the highest one reported was lost with the process,
+ *    whether or not it ran there, so its writes may be sent to the next primary.
  *
- * EXAMPLE. A is the primary. C forwards frames 7 and 8 to it, and gets no reply.
- *   A -> B   "I have taken frame 7 of C", and then the effects of frame 7. A is killed.
- *   C -> B   Which of my frames has A taken? C itself was told 6.
- *   B -> C   7. So C closes the connections of the writes in frame 7, and sends those in frame 8 to B, the next primary.
+ * If a member does not reply or has no report, or a link to the primary comes back up, all outcomes remain unknown.
+ *
+ * EXAMPLE. A is the primary. C forwards frames 7 and 8 to it and gets no reply.
+ *   A -> B   "accepted frame 7 from C", followed by the effects of frame 7. A is killed.
+ *   C -> B   "which of my frames did A accept?" The last report that C itself received was 6.
+ *   B -> C   "7". C disconnects the clients with writes in frame 7, and sends the writes in frame 8 to B,
+ *            the next primary.
  */
 import type { MeshContext } from '../../replication/ownership/context.ts'
 import { nothing, type Outcome } from '../../transport/link-ports.ts'
@@ -30,34 +34,34 @@ export interface InDoubtParts extends Pick<MeshContext, 'clock' | 'handlers' | '
   memberIds(): Iterable<string>
 }
 
-/** What one process of a primary has told this node, on its latest link. */
+/** What one generation of a primary has reported to this node on its latest link. */
 interface Report {
   readonly birth: number
   readonly byCoordinator: Map<string, { readonly birth: number; number: number }>
   hasEnded: boolean
 }
 
-/** `lastTaken`: the frames after this one have left no trace. Undefined: that is not known of any frame. */
+/** Frames after `lastAccepted` had no surviving effect. Undefined if that could not be established for any frame. */
 type Decided = (lastTaken: number | undefined) => void
 
 interface Inquiry {
   readonly primaryId: string
   readonly waiting: Decided[]
   lastTaken: number
-  /** Members that have not replied; undefined: they have not been asked yet. */
+  /** Number of members that have not replied. Undefined until the queries are sent. */
   silentCount: number | undefined
 }
 
-/** The other members are busy with the failover meanwhile. */
+/** Allows for the other members being busy with the failover. */
 const INQUIRY_MS = 500
-/** Pause before a member is asked again that has not seen the end of the process yet. */
+/** Delay before re-querying a member that has not yet detected the crash. */
 const AGAIN_MS = 5
-/** Of further coordinators this node knows nothing, so their outcomes stay open. */
+/** Coordinators beyond this limit are not tracked, so the outcomes of their writes remain unknown. */
 const COORDINATORS_MAX = 1024
 
 export class InDoubtFrames {
   readonly #parts: InDoubtParts
-  /** Both by primary. */
+  /** Both maps are keyed by primary id. */
   readonly #reports = new Map<string, Report>()
   readonly #inquiries = new Map<string, Inquiry>()
 
@@ -79,7 +83,10 @@ export class InDoubtFrames {
     return this.#inquiries.has(primaryId)
   }
 
-  /** A frame for this primary has got no reply. `done` is called once, perhaps within the call. */
+  /**
+   * Starts or joins an inquiry after a frame to this primary got no reply. `done` is called once, possibly
+   * synchronously.
+   */
   decide(primaryId: string, done: Decided): void {
     const known = this.#inquiries.get(primaryId)
     if (known !== undefined) return void known.waiting.push(done)
@@ -94,21 +101,21 @@ export class InDoubtFrames {
 
   onRefused(primaryId: string): void {
     const report = this.#reports.get(primaryId)
-    // A node that leaves closes its port before its links.
+    // A node that shuts down gracefully closes its port before its links.
     if (report === undefined || this.#parts.pool.linkCountTo(primaryId) > 0) return
     report.hasEnded = true
     const inquiry = this.#inquiries.get(primaryId)
     if (inquiry !== undefined && inquiry.silentCount === undefined) this.#queryAll(inquiry, report)
   }
 
-  /** The new link tells everything again, perhaps of another process. */
+  /** Discards the peer's report. The new link resends it, possibly from a restarted process. */
   onLinkUp(peerId: string): void {
     this.#reports.delete(peerId)
     const inquiry = this.#inquiries.get(peerId)
     if (inquiry !== undefined) this.#end(inquiry, undefined)
   }
 
-  /** The member was removed for good. */
+  /** Drops all state for a permanently removed member. */
   forget(id: string): void {
     this.#parts.pool.context.taken.delete(id)
     this.#reports.delete(id)
@@ -123,7 +130,7 @@ export class InDoubtFrames {
     }
     const { byCoordinator } = report
     const last = byCoordinator.get(id)
-    // Two links to one peer overlap for a moment.
+    // Two links to the same peer can briefly overlap, so reports may arrive out of order.
     if (last?.birth === birth) last.number = laterOf(last.number, number)
     else if (last !== undefined || byCoordinator.size < COORDINATORS_MAX)
       byCoordinator.set(id, { birth, number })
@@ -134,7 +141,7 @@ export class InDoubtFrames {
     const ids = [...new Set(memberIds())].filter((id) => id !== selfId && id !== inquiry.primaryId)
     inquiry.silentCount = ids.length
     inquiry.lastTaken = lastTakenOf(report, pool.context.identity)
-    // Alone this node elects no next primary.
+    // Without other members, this node cannot elect a new primary.
     if (ids.length === 0 || inquiry.lastTaken === 0) this.#end(inquiry, undefined)
     for (const id of ids) this.#query(inquiry, id, report.birth)
   }
@@ -161,7 +168,7 @@ export class InDoubtFrames {
   }
 }
 
-/** 0: the primary has told nothing of this process of the coordinator. */
+/** Returns 0 if the primary has reported nothing about this generation of the coordinator. */
 function lastTakenOf({ byCoordinator }: Report, { birth, id }: { id: string; birth: number }): number {
   const last = byCoordinator.get(id)
   return last?.birth === birth ? last.number : 0

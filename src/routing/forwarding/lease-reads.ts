@@ -1,11 +1,12 @@
 /**
- * Lease reads [Machine]: decides if a replica answers a read from its own copy (replication/leases/). The reply must be the one that
- * the primary would give, so a read is forwarded all the same if
+ * Decides whether a replica may serve a read from its own copy (replication/leases/). The reply must match what the
+ * primary would return, so even with a lease the read is forwarded if:
  *
- *   it could overtake a request of its client, or a write to its slot that this node has forwarded
- *   its reply depends on the copy that gives it
- *   one of its keys, or a field of it, is about to expire, or may just have
- *   its client caches the reply, and that depends on an expiry: after a jump of a clock the value would be wrong for ever
+ * - it could overtake an earlier request from its client, or a write to its slot that this node has forwarded
+ * - its reply depends on which node serves it
+ * - one of its keys or hash fields is about to expire, or may just have expired
+ * - the client caches the reply and it depends on an expiry, since a clock jump would leave the cached value wrong
+ *   forever
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -23,19 +24,19 @@ import { clientFlagsOf, clientOf } from './forward-codec.ts'
 
 const AT_PRIMARY = 0
 const TOUCHES = 1
-/** As in Redis, the command leaves the access word of its keys alone. */
+/** As in Redis, the command does not update the LRU/LFU data of its keys. */
 const PEEKS = 2
 
-/** Reads that are not of the kind TOUCHES. */
+/** Reads not listed here default to TOUCHES. */
 const KINDS: readonly (readonly [kind: number, names: RegExp])[] = [
-  // Each node has its own hash secret: a cursor, and the order in which HVALS matches HKEYS, belong to one copy.
+  // Each node has its own hash seed, so cursors and the matching order of HKEYS and HVALS are specific to one node.
   [AT_PRIMARY, /^(?:[hsz]scan|hkeys|hvals)$/],
-  // These read the clock, the access word or the encoding.
+  // These depend on the clock, the LRU/LFU data or the encoding.
   [AT_PRIMARY, /^(?:h?p?ttl|xpending|xinfo\|.*|object\|.*|memory\|.*|touch)$/],
   [PEEKS, /^(?:exists|type|p?expiretime)$/],
 ]
 
-/** Without a reason to evict by it, OBJECT IDLETIME may be behind by 2 to the power of this many seconds. */
+/** Unless LRU eviction depends on it, the access time behind OBJECT IDLETIME may lag by up to 2^IDLE_SHIFT seconds. */
 const IDLE_SHIFT = 3
 
 export interface LeaseReadsParts {
@@ -44,15 +45,15 @@ export interface LeaseReadsParts {
   readonly forwards: Pick<Forwards, 'mayHaveOpen' | 'isWriting'>
   readonly held: Pick<HeldLeases, 'isOn' | 'admit' | 'touch'>
   readonly evictionSettings: Eviction['settings']
-  /** The monotonic time at the start of the turn, and whether this process has just stood still. */
+  /** The monotonic time at the start of the turn, and whether this process has just stalled. */
   readonly lease: { readonly lookedMs: number; readonly isOver: boolean }
 }
 
 export class LeaseReads {
-  /** Reads that were answered here. */
+  /** Number of reads served locally. */
   count = 0
   readonly #parts: LeaseReadsParts
-  /** By the number of the row. */
+  /** Indexed by command number. */
   readonly #kinds: Uint8Array
   readonly #positions: number[] = []
 
@@ -61,7 +62,7 @@ export class LeaseReads {
     this.#kinds = Uint8Array.from(commandTableOf(parts.call).byNumber, kindOf)
   }
 
-  /** True: the request runs here and now. Another node is the primary of all its keys. */
+  /** Whether the request can be served locally now. Called when another node is the primary of all its keys. */
   admits(session: Session, row: CommandRow, args: Args): boolean {
     const { call, forwards, held, lease } = this.#parts
     const kind = this.#kinds[row.number]
@@ -104,7 +105,7 @@ export class LeaseReads {
     return true
   }
 
-  /** Does the primary have to know that this entry is read now? */
+  /** Whether this access to the entry must be reported to the primary. */
   #isNews(ref: number): boolean {
     const { call, evictionSettings } = this.#parts
     const { accessClock, accessRule, entries } = call.space

@@ -1,6 +1,6 @@
 /**
- * Merged replies [Rule]: makes one reply of the replies of several parts. Replies stay the protocol bytes they are; only
- * their outermost structure is read. An error of any part is the reply to the request.
+ * Merges the replies of sub-requests into one. Replies stay RESP-encoded and only their outermost structure is parsed.
+ * If any sub-request fails, its error becomes the reply.
  */
 import { REPLY_TOO_LONG } from '../../commands/reply-limit.ts'
 import { errorReply, MALFORMED, PARTLY } from './refusals.ts'
@@ -10,7 +10,7 @@ const DOLLAR = 36
 const ASTERISK = 42
 const UNDERSCORE = 95
 const OPEN = Buffer.from('-TIMEOUT ', 'latin1')
-/** Allowance for the first lines of the parts, which do not count. */
+/** Allowance for the header lines of the partial replies, which do not count toward the size limit. */
 const HEADS_BYTES = 4096
 
 export const OK = Buffer.from('+OK\r\n', 'latin1')
@@ -20,7 +20,7 @@ export function isError(reply: Buffer): boolean {
   return reply[0] === MINUS
 }
 
-/** The request was run, and it is unknown whether its writes will last. */
+/** Whether the reply is a -TIMEOUT error, meaning that the request's writes may or may not take effect. */
 export function isOpen(reply: Buffer): boolean {
   return reply.subarray(0, OPEN.length).equals(OPEN)
 }
@@ -36,8 +36,8 @@ export function textOf(reply: Buffer): string {
 }
 
 /**
- * The error to reply with, or undefined. An open outcome says more than a refusal, so it comes first. If only some parts of
- * a write were refused, the error says so, because the others were run.
+ * Returns the error to reply with, if any. An unknown outcome takes precedence over a refusal. If only some
+ * sub-requests of a write failed, the error notes that the others were run.
  */
 export function errorAmong(replies: readonly Buffer[], isWrite: boolean): Buffer | undefined {
   const errors = replies.filter(isError)
@@ -47,7 +47,7 @@ export function errorAmong(replies: readonly Buffer[], isWrite: boolean): Buffer
   return Buffer.concat([error.subarray(0, -2), Buffer.from(`${PARTLY}\r\n`, 'latin1')])
 }
 
-/** The error that replaces a reply above the limit; undefined: the reply is short enough. */
+/** Returns an error reply if the combined size exceeds the limit. */
 export function tooLong(replies: readonly Buffer[], bytesMax: number): Buffer | undefined {
   const bytes = replies.reduce((sum, { length }) => sum + length, 0)
   return bytes > bytesMax + HEADS_BYTES ? errorReply(REPLY_TOO_LONG) : undefined
@@ -63,13 +63,13 @@ export function sumOf(replies: readonly Buffer[]): Buffer {
   return Buffer.from(`:${sum}\r\n`, 'latin1')
 }
 
-/** The number of elements of an array, and where the first one begins. */
+/** Parses an array header, returning the element count and the offset of the first element. */
 export function elementsOf(reply: Buffer, start = 0): { readonly count: number; readonly at: number } {
   const lineEnd = reply.indexOf('\r\n', start, 'latin1')
   return { count: Number(reply.toString('latin1', start + 1, lineEnd)), at: lineEnd + 2 }
 }
 
-/** All elements of all arrays, as pieces of one reply. */
+/** Concatenates array replies into a single array, returned as chunks. */
 export function concatOf(replies: readonly Buffer[]): readonly Buffer[] {
   if (replies.some((reply) => reply[0] !== ASTERISK)) return [MALFORMED]
   const pieces: Buffer[] = [NOTHING]

@@ -1,13 +1,15 @@
 /**
- * Parking [Machine]: keeps requests that cannot run yet, because their slot is recovering, there is no room to forward them,
- * or this node has just started and knows no slot owners yet. The session reads no further requests until its parked one is
- * resumed, so no request overtakes another.
+ * Parks requests that cannot run yet because their slot is recovering, forwarding is at capacity, or this node has just
+ * started and does not know the slot owners. A session reads no further requests until its parked one resumes, which
+ * preserves order.
  *
- * A request that waits too long is handed to `onExpired`. From then on, so is at once every request for something that was missing
- * then and still is: otherwise each request of a pipeline would wait in turn. A session that closes takes its request with it.
+ * A request that times out is passed to `onExpired`. From then on, requests fail fast if they need something that was
+ * unavailable at that point and still is; otherwise each request in a pipeline would wait out its own timeout. Closing
+ * a session drops its parked request.
  *
- * A request is resumed in the middle of other work, such as a recovery. A script must not move to the thread there: that work would
- * go on, and see half of its writes. So a script is postponed to the end of the round, and all later requests queue behind it.
+ * Requests are resumed in the middle of other work, such as a slot recovery. A script must not move to the worker
+ * thread at that point, because the other work would continue and see its partial writes. Scripts are therefore
+ * postponed to the end of the event loop iteration, and all later requests queue behind them.
  */
 import type { Args } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
@@ -16,21 +18,21 @@ import { keepArgs } from '../../session/kept-args.ts'
 import type { Session } from '../../session/session.ts'
 import { DOWN, NO_MESH, OVERLOADED } from './refusals.ts'
 
-/** In place of a slot: the request waits until there is room to forward it. */
+/** Pseudo-slot: waiting for forwarding capacity. */
 export const NO_ROOM = -2
-/** In place of a slot: the request waits until this node knows the slot owners. */
+/** Pseudo-slot: waiting for this node to learn the slot owners. */
 export const NO_OWNERS = -3
-/** In place of a slot: the request waits for the earlier ones of its client, which have their own deadlines. */
+/** Pseudo-slot: waiting for the client's earlier requests, which have their own deadlines. */
 export const EARLIER = -4
-/** In place of a slot: the request is a postponed script, or came after one. It has no deadline. */
+/** Pseudo-slot: a postponed script, or a request queued behind one. It has no deadline. */
 export const POSTPONED = -5
 
 interface Parked {
   readonly session: Session
   readonly args: Args
-  /** A slot, NO_ROOM, NO_OWNERS, EARLIER or POSTPONED. */
+  /** A slot, NO_CAPACITY, NO_OWNERS, EARLIER or POSTPONED. */
   readonly slot: number
-  /** The error if the request waits too long; undefined: it follows from the slot (`expiryOf`). */
+  /** The error to reply with on timeout. Defaults to `timeoutErrorFor(slot)`. */
   readonly refusal: string | undefined
   readonly bytes: number
   readonly untilMs: number
@@ -38,31 +40,31 @@ interface Parked {
 
 export interface ParkingLimits {
   waitMs: number
-  /** The waiting time for NO_OWNERS, while this node starts. */
+  /** Timeout for NO_OWNERS during startup. */
   startMs: number
   countMax: number
-  /** Of all requests together; a single one may be longer. */
+  /** Limit on the total size of parked requests. A request may exceed it if it is the only one. */
   bytesMax: number
 }
 
 export class Parking {
   limits: ParkingLimits = { waitMs: 3000, startMs: 10_000, countMax: 65_536, bytesMax: 256 * 2 ** 20 }
   readonly counters = { refused: 0 }
-  /** Has `releasePostponed` called at the end of the round. Null: scripts are not postponed. */
+  /** Schedules `releasePostponed` for the end of the event loop iteration. If null, scripts are not postponed. */
   onPostponed: (() => void) | null = null
   #hasPostponed = false
-  /** The postponed session that was resumed last. The rest of its frame comes before the others. */
+  /** The most recently resumed postponed session. The rest of its frame runs ahead of the other sessions. */
   #first: Session | null = null
   readonly #bySession = new Map<Session, Parked>()
   #bytes = 0
-  /** Slots, NO_ROOM and NO_OWNERS for which no request waits until they are released. */
+  /** Slots (or NO_CAPACITY and NO_OWNERS) whose requests fail immediately until the next release. */
   readonly #givenUp = new Set<number>()
   readonly #run: (session: Session, args: Args) => void
   readonly #onExpired: (session: Session, slot: number, refusal?: string) => void
   readonly #nowMs: () => number
   readonly #recoveringSlots: () => Iterable<number>
 
-  /** `nowMs`: the clock that measures the waiting time. */
+  /** `nowMs` is the clock used for timeouts. */
   constructor(
     run: (session: Session, args: Args) => void,
     onExpired: (session: Session, slot: number, refusal?: string) => void,
@@ -83,7 +85,7 @@ export class Parking {
     return this.#bytes
   }
 
-  /** Would `release` change nothing? */
+  /** Whether `release` would be a no-op. */
   get isIdle(): boolean {
     return this.count === 0 && this.#givenUp.size === 0
   }
@@ -95,7 +97,10 @@ export class Parking {
     return slots
   }
 
-  /** False: there is no room, and the caller has to refuse the request. True: it is parked, or has expired at once. */
+  /**
+   * Returns true if the request was parked or failed fast. Returns false if the queue is full, and the caller must
+   * refuse it.
+   */
   park(session: Session, args: Args, slot: number, refusal?: string): boolean {
     if (this.has(session)) assertionFailed('A session has at most one parked request.', { slot })
     if (this.#givenUp.has(slot)) {
@@ -117,7 +122,7 @@ export class Parking {
     return true
   }
 
-  /** For a request that runs a script. False: it runs now. */
+  /** Postpones a request that runs a script. Returns false if it should run now. */
   postpones(session: Session, args: Args): boolean {
     if (session.maySuspend || this.onPostponed === null || !this.park(session, args, POSTPONED)) return false
     if (!this.#hasPostponed) this.onPostponed()
@@ -125,12 +130,12 @@ export class Parking {
     return true
   }
 
-  /** True: the session's next request has to be parked as POSTPONED. */
+  /** Whether the session's next request must be parked as POSTPONED. */
   wouldOvertake(session: Session): boolean {
     return this.#hasPostponed && session !== this.#first
   }
 
-  /** No other work may be under way. */
+  /** Runs the postponed requests. Must not be called while other work is in progress. */
   releasePostponed(pause: Pause): void {
     for (const { session, slot } of this.#bySession.values()) {
       if (slot !== POSTPONED) continue
@@ -144,7 +149,7 @@ export class Parking {
     this.#first = null
   }
 
-  /** The request will never run. False: the session has none that is postponed. */
+  /** Discards the session's postponed request. Returns false if it has none. */
   dropPostponed(session: Session): boolean {
     if (this.#bySession.get(session)?.slot !== POSTPONED) return false
     this.forget(session)
@@ -162,14 +167,14 @@ export class Parking {
       assertionFailed('The parked byte count must match the parked requests.')
   }
 
-  /** These slots are recovered or have another primary: resume their requests. */
+  /** Resumes the requests for slots that have been recovered or have a new primary. */
   release(slots: ReadonlySet<number>): void {
     if (this.#givenUp.size > 0) for (const slot of slots) this.#givenUp.delete(slot)
     for (const parked of [...this.#bySession.values()])
       if (slots.has(parked.slot)) this.#resume(parked, () => this.#run(parked.session, parked.args))
   }
 
-  /** Resumes requests that wait for room, in order, as long as there is room. */
+  /** Resumes requests parked as NO_CAPACITY, in order, while capacity lasts. */
   releaseRoom(hasRoom: () => boolean): void {
     this.#givenUp.delete(NO_ROOM)
     for (const parked of [...this.#bySession.values()]) {
@@ -184,7 +189,7 @@ export class Parking {
     if (parked !== undefined) this.#resume(parked, () => this.#run(session, parked.args))
   }
 
-  /** The session's request has waited in vain. */
+  /** Times out the session's parked request. */
   expire(session: Session): void {
     const parked = this.#bySession.get(session)
     if (parked === undefined) return
@@ -195,7 +200,7 @@ export class Parking {
     const nowMs = this.#nowMs()
     for (const { refusal, session, slot, untilMs } of this.#bySession.values()) {
       if (nowMs < untilMs || slot === EARLIER || slot === POSTPONED) continue
-      // Who names a refusal decides by itself how long requests wait (`isInFlux`).
+      // A caller that supplies its own error also decides when to stop parking requests (see `tryAwaitPrimary`).
       if (refusal === undefined) this.#giveUp(slot)
       this.expire(session)
     }
@@ -219,7 +224,10 @@ export class Parking {
   }
 }
 
-/** While membership changes, the slot will soon have a primary. True: the request waits for that, and else gets `refusal`. */
+/**
+ * Parks the request during a membership change, when the slot will soon have a primary. Returns whether it did so. On
+ * timeout, the request fails with `refusal`.
+ */
 export function awaitsPrimary(
   { parking, roles }: { readonly parking: Parking; readonly roles: { readonly isInFlux: boolean } },
   session: Session,

@@ -1,8 +1,8 @@
 /**
- * Refusals [Table]: every error with which a mesh replies to a request that it does not run, or whose outcome is unknown.
+ * Error replies for requests that the mesh does not run or whose outcome is unknown.
  *
- * Clients act on the first word. After -TRYAGAIN and -CLUSTERDOWN nothing was run, and the request may be sent again. After
- * -TIMEOUT a write may have been run, and may yet be lost.
+ * Clients act on the error code. After -TRYAGAIN or -CLUSTERDOWN, nothing was run and the request can be retried. After
+ * -TIMEOUT, a write may have run and may still be lost.
  */
 
 export function errorReply(error: string): Buffer {
@@ -27,7 +27,7 @@ export function quoted(key: Buffer): string {
   return `'${shown}${key.length > SHOWN_BYTES_MAX ? '...' : ''}'`
 }
 
-/** Clients compare the first words, which are those of Redis. `keys`: of different slots. */
+/** Starts with the same text as the Redis error, because clients match on it. `keys` are examples from different slots. */
 export function crossSlot(keys: readonly Buffer[]): string {
   return `CROSSSLOT Keys in request don't hash to the same slot (${keys.map(quoted).join(' and ')}): ${ONE_SLOT_CURE}`
 }
@@ -48,19 +48,19 @@ export const STALE = errorReply('TRYAGAIN the slot moved to another primary: not
 export const OUTCOME_OPEN = errorReply(
   'TIMEOUT no reply from the primary of the slot: the write may or may not have been run',
 )
-/** A read that may have ended its primary gets no chance to end the next one. */
+/** A read that may have crashed its primary is not retried, so it cannot crash the next one. */
 export const NOT_REPEATED =
   'TIMEOUT no reply from the primary of the slot: this read may have crashed that node, so it is not retried on another node'
 export const NOT_REPEATED_REPLY = errorReply(NOT_REPEATED)
-/** The primary has run the write, but too few other owners have confirmed it. */
+/** The primary ran the write, but too few other owners acknowledged it. */
 export const UNCONFIRMED = errorReply(
   'TIMEOUT the write was run but not acknowledged by enough owners in time: its outcome is unknown',
 )
 
-/** A peer has sent a reply that cannot be joined with those of the other parts. */
+/** A peer sent a reply that cannot be merged with those of the other sub-requests. */
 export const MALFORMED = errorReply('ERR another node has sent a malformed reply: send the request again')
 
-/** Follows the error of a write that was split by node, if not all parts have failed. */
+/** Appended to the error of a write that was split by node, if only some sub-requests failed. */
 export const PARTLY = ' (other parts of the request were run)'
 
 /** Between nodes only: the node that got the request is not the primary, and has run nothing. */

@@ -1,19 +1,22 @@
 /**
- * Reply backlog [Machine]: flow control for clients of other nodes that request much. What such a client has requested
- * beyond a limit is kept here, in order, and runs when the client's node fetches it (reply-fetcher.ts):
+ * Primary-side flow control for remote clients that request a lot of data. A client's requests beyond a limit are
+ * queued here in order, and run when its coordinator fetches their replies (reply-fetcher.ts):
  *
- *   frame      GET big  GET big  GET big | GET small (of another client)
+ *   frame      GET big  GET big  GET big | GET small (from another client)
  *   replies    reply    deferred deferred| reply
- *   fetch      -> pieces of the next replies, as many bytes as the client's node has asked for
+ *   fetch      -> chunks of the next replies, up to the number of bytes that the coordinator requested
  *
- * So the replies of other clients never queue behind many long ones, and a reply that no client reads is not even built.
+ * Replies to other clients therefore never queue behind many large ones, and replies that no client reads are never
+ * built.
  *
- * A long reply is begun only when both nodes have room for it. Until then a fetch gets its length in place of pieces. Here,
- * `heldBytes` limits the replies that are built in advance, which clients that do not read can use up. So replies that are asked
- * for have as much room again: once begun, they are fetched to their end, whatever their client does.
+ * The transfer of a large reply starts only when both nodes have capacity for it. Until then, a fetch returns its
+ * length instead of chunks. `heldBytes` limits the replies built in advance. Clients that do not read can exhaust that
+ * budget, so replies being fetched have a second budget of the same size: once started, a transfer runs to completion
+ * regardless of the client.
  *
- * Nothing is kept for a process that has no link. A frame can wait here until its coordinator has restarted, and the new process
- * numbers its clients and frames from 1 again. It would take the old reply for the reply to one of its own requests.
+ * Nothing is kept for a process without a link. A frame can wait here until after its coordinator has restarted. The
+ * new process numbers its clients and frames from 1 again, and would mistake the old reply for a reply to one of its
+ * own requests.
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -26,29 +29,29 @@ import { clientFlagsAt, clientOf, headAt, isRead, writeHead, writeRequests } fro
 import type { ReplyFlowControl } from './forwarded-requests.ts'
 import { NO_PERMIT, type WritePermit } from './write-permit.ts'
 
-/** One process of a peer. */
+/** Identifies one generation of a peer. */
 type Coordinator = Pick<PeerIdentity, 'id' | 'birth'>
 
 export interface BacklogPorts {
   readonly clock: Clock
-  /** Bytes queued that the network has not taken yet; undefined: there is no link to this process. */
+  /** Returns the size of the send queue, or undefined if there is no link to this process. */
   queuedBytesTo(coordinator: Coordinator): number | undefined
-  /** Runs requests of a peer's client as a frame of their own; `done` may come within the call. */
+  /** Runs a remote client's requests as a separate frame. `done` may be called synchronously. */
   run(peerId: string, body: Buffer, flow: ReplyFlowControl, permit: WritePermit, done: () => void): void
-  /** This buffer is no longer read and may be reused. */
+  /** Returns a buffer to its pool. */
   give(buffer: Buffer): void
 }
 
 /** What a fetch allows. A deferred write may run long after its frame was sent, so it needs the permit of a fetch (fencing.ts). */
 export interface FetchPermit {
   readonly permit: WritePermit
-  /** The coordinator may have given up the frames up to this one, so the permit is not for their writes. */
+  /** The coordinator may have abandoned the frames up to this one, so the permit does not cover their writes. */
   readonly abandonedFrame: number
 }
 
 type Backlogs = Map<number, Backlog>
 
-/** Limits for the requests that run in one go. */
+/** Limits for one batch of deferred requests. */
 const RUN_COUNT_MAX = 256
 const RUN_BYTES_MAX = 1024 * 1024
 
@@ -67,13 +70,13 @@ export class ReplyBacklog {
     restMs: 300_000,
   }
   readonly counters = { deferred: 0, takenBack: 0, cancelled: 0 }
-  /** Requests that wait. */
+  /** Number of deferred requests. */
   count = 0
-  /** Bytes of the replies that wait. */
+  /** Total size of the deferred replies. */
   heldBytes = 0
-  /** The part of them whose first piece has left. */
+  /** The part of `heldBytes` in replies whose first chunk has been sent. */
   #begunBytes = 0
-  /** Bytes of long replies whose frames still run, or wait for other owners. */
+  /** Size of the large replies whose frames are still running or waiting for a quorum. */
   runningBytes = 0
   readonly clock: Clock
   readonly #ports: BacklogPorts
@@ -84,7 +87,7 @@ export class ReplyBacklog {
     this.#ports = ports
   }
 
-  /** Decides what of a frame of this peer is deferred. */
+  /** Returns the flow control for one frame from this peer. */
   flowOf(coordinator: Coordinator, frame: number, spare = new FrameFlowControl(this)): FrameFlowControl {
     return spare.begin(coordinator, frame)
   }
@@ -133,8 +136,9 @@ export class ReplyBacklog {
   }
 
   /**
-   * Replies with `bytes` of a client's next replies; 0: the client has left. No reply is begun that is longer than `lengthMax`.
-   * `callback` gets an empty body if nothing is known of the client. It may be called within the call.
+   * Serves a fetch for up to `bytes` of a client's next replies. `bytes` is 0 if the client has disconnected. Replies
+   * longer than `lengthMax` are not started. `callback` may be called synchronously, and gets an empty body if the
+   * client has no backlog.
    */
   serve(
     peerId: string,
@@ -164,7 +168,10 @@ export class ReplyBacklog {
     else this.#run(peerId, client, backlog, bytes, lengthMax, answer)
   }
 
-  /** Cancels what is never fetched: the client's node got the reply to the frame too late, or the client had left. */
+  /**
+   * Cancels backlogs that are never fetched, because the coordinator got the reply frame too late or the client had
+   * disconnected.
+   */
   onTick(nowMs: number): void {
     for (const [peerId, backlogs] of this.#byPeer) {
       for (const [client, backlog] of backlogs) {
@@ -175,7 +182,7 @@ export class ReplyBacklog {
     }
   }
 
-  /** The link to a peer is down: its clients will fetch nothing more. */
+  /** Drops a peer's backlogs when its link goes down. */
   forget(peerId: string): void {
     for (const backlog of this.#byPeer.get(peerId)?.values() ?? []) {
       backlog.isForgotten = true
@@ -291,7 +298,7 @@ function permitFor(batch: readonly DeferredRequest[], { abandonedFrame, permit }
   return batch.some(isAbandoned) ? NO_PERMIT : permit
 }
 
-/** Takes as many requests as may run in one go. */
+/** Dequeues the next batch of requests. */
 function takeBatch(requests: DeferredRequest[]): readonly DeferredRequest[] {
   let bytes = 0
   let count = 0
@@ -312,29 +319,32 @@ function writeBatch(batch: readonly DeferredRequest[]): Buffer {
   return body.copy()
 }
 
-// Decides for each request of a frame whether it runs at once, and for each reply whether it leaves with the reply to the frame.
-// The rest is kept in the backlog of its client.
+// The code below decides whether each request in a frame runs immediately, and whether each reply is included in the
+// reply frame. Everything else goes to the client's backlog.
 
 const REQUESTS_PER_GLANCE = 8
 const CHEAP_MS = 0.05
 
 interface BacklogLimits {
-  /** Bytes of replies for one client in one frame, above which the client's next requests wait. */
+  /** Reply bytes per client and frame, beyond which the client's further requests are deferred. */
   replyBytes: number
-  /** Bytes of all long replies in one reply frame, and the length above which a reply is long. */
+  /** Limit on the total size of large replies in one reply frame. A reply is large if it exceeds `longBytes`. */
   answerBytes: number
   longBytes: number
-  /** How long costly requests of one frame may run before other frames get their turn. */
+  /** How long the expensive requests of one frame may run before yielding to other frames. */
   runMs: number
-  /** With more bytes than this queued for a peer, long replies wait. */
+  /** Large replies are deferred while the peer's send queue exceeds this size. */
   queuedBytes: number
-  /** With more bytes of replies than this waiting for peers, a read's reply is dropped, and the read runs again later. */
+  /** Limit on buffered reply bytes. Beyond it, a large read reply is discarded and the read is rerun later. */
   heldBytes: number
-  /** What was not fetched for this long is dropped: a client that stops reading is closed well before. */
+  /**
+   * A backlog that is not fetched for this long is dropped. A client that stops reading is disconnected well before
+   * that.
+   */
   restMs: number
 }
 
-/** A buffer that holds replies, until all of them have been sent. */
+/** A reference-counted buffer, retained until all replies in it have been sent. */
 class Source {
   readonly buffer: Buffer
   repliesCount = 0
@@ -345,13 +355,13 @@ class Source {
 }
 
 interface DeferredRequest {
-  /** Frame number and place in the frame: they identify the reply. */
+  /** The frame number and the index within the frame identify the reply. */
   readonly frame: number
   readonly place: number
   readonly head: number
   readonly clientFlags: number
   readonly raw: Buffer
-  /** The length of the reply that was dropped for lack of room; 0: the request has not run. */
+  /** Size of the reply that was discarded for lack of capacity, or 0 if the request has not run. */
   replyBytes: number
 }
 
@@ -370,9 +380,9 @@ class Backlog {
   requests: DeferredRequest[] = []
   replies: DeferredReply[] = []
   isRunning = false
-  /** The frame of the first request that runs. */
+  /** Frame number of the first request in the running batch. */
   runningFrame: number | undefined
-  /** The client has left: its writes still run, its reads do not. */
+  /** The client has disconnected. Its writes still run, but its reads do not. */
   isGone = false
   /** The link to the client's node is down, so nothing will be fetched. */
   isForgotten = false
@@ -381,13 +391,13 @@ class Backlog {
   /** The permit of the latest fetch. */
   fetchPermit: FetchPermit = { permit: NO_PERMIT, abandonedFrame: 0 }
 
-  /** The length of the next reply; 0: it is not known. */
+  /** Length of the next reply, or 0 if unknown. */
   get nextBytes(): number {
     return this.replies[0]?.length ?? this.requests[0]?.replyBytes ?? 0
   }
 }
 
-/** Where flow control keeps what does not leave with the reply to the frame. */
+/** The view of `ReplyBacklog` used by the flow control classes. */
 interface DeferredReplies {
   readonly counters: { takenBack: number }
   runningBytes: number
@@ -404,7 +414,10 @@ interface DeferredReplies {
   hold(backlog: Backlog, reply: DeferredReply): void
 }
 
-/** Measures how long requests have run in one go. The clock is read every 8 requests, and cheap requests always run on. */
+/**
+ * Limits how long requests run without yielding. The clock is read every 8 requests, and cheap requests never have to
+ * yield.
+ */
 class Turn {
   isEnded = false
   readonly #backlog: DeferredReplies
@@ -431,7 +444,10 @@ class Turn {
   }
 }
 
-/** For a frame of a peer: each client gets a limited number of reply bytes, and a client with a backlog stays in the backlog. */
+/**
+ * Flow control for an incoming frame. Each client has a budget of reply bytes. Once a client has a backlog, its new
+ * requests join it.
+ */
 export class FrameFlowControl implements ReplyFlowControl {
   replyBytes = 0
   readonly #backlog: DeferredReplies
@@ -440,7 +456,7 @@ export class FrameFlowControl implements ReplyFlowControl {
   /** The client whose requests are being checked, and where its replies begin. */
   #client = -1
   #from = 0
-  /** Bytes of long replies that leave with the reply to the frame. */
+  /** Total size of the large replies included in the reply frame. */
   #longBytes = 0
   #countedBytes = 0
   readonly #turn: Turn
@@ -451,7 +467,7 @@ export class FrameFlowControl implements ReplyFlowControl {
     this.#turn = new Turn(backlog)
   }
 
-  /** The frame before this one has its reply. */
+  /** Resets this object for a new frame. The previous frame's reply must have been sent. */
   begin(coordinator: Coordinator, frame: number): this {
     this.replyBytes = this.#backlog.limits.replyBytes
     this.#coordinator = coordinator
@@ -489,7 +505,7 @@ export class FrameFlowControl implements ReplyFlowControl {
   }
 
   defersResumed(at: number, frameHeads: Buffer, args: Args): boolean {
-    // The time in which the frame was parked has delayed no other frame.
+    // Time spent parked did not delay other frames, so start a new time slice.
     this.#turn.begin()
     if (!this.#backlog.isReachable(this.#coordinator)) return false
     const backlog = this.#backlog.of(this.#coordinator.id, clientAt(frameHeads, at))
@@ -539,7 +555,10 @@ export class FrameFlowControl implements ReplyFlowControl {
   }
 }
 
-/** For requests of a backlog: they run until there are enough bytes to send, and every reply is fetched. */
+/**
+ * Flow control for requests from a backlog. They run until there are enough bytes to send, and all replies are
+ * delivered by fetch.
+ */
 class BatchFlowControl implements ReplyFlowControl {
   readonly replyBytes = 0
   readonly isBehind = true
@@ -605,7 +624,10 @@ class BatchFlowControl implements ReplyFlowControl {
   }
 }
 
-/** A long reply to a read, for which there is no room. Short replies never wait for the long ones of other clients. */
+/**
+ * Whether this is a large read reply that exceeds the buffer limit. Small replies never wait for other clients' large
+ * ones.
+ */
 function isDroppable(owner: DeferredReplies, head: number, bytes: number): boolean {
   return bytes > owner.limits.longBytes && isRead(head) && !owner.mayKeep(bytes)
 }

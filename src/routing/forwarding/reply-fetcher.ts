@@ -1,15 +1,15 @@
 /**
- * Reply fetcher [Machine]: fetches the replies that a primary has deferred (reply-backlog.ts), as fast as the client reads
- * them. Until all of them have come, the client's next requests wait in its connection.
+ * Fetches replies that a primary has deferred (reply-backlog.ts), at the pace at which the client reads them. The
+ * client's connection is paused until all have arrived.
  *
- *   deferred -> wanted -> asked for -> pieces ... -> reply -> the client's place
+ *   deferred -> queued -> requested -> chunks ... -> reply -> the client's placeholder
  *                 ^                      |
- *                 +-- once the client has read what it got
+ *                 +-- once the client has drained its output
  *
- * A reply that is longer than a piece needs room (reply-room.ts). The primary says how long it is, and it is asked for again when
- * there is room, the oldest request first.
+ * A reply larger than one chunk needs a memory reservation (reply-room.ts). The primary returns its length, and it is
+ * requested again when the budget allows, oldest request first.
  *
- * If a client has left, its reads are cancelled. A reply that the primary no longer knows is lost: `onLost` decides.
+ * If a client disconnects, its reads are canceled. Replies that the primary no longer has are reported to `onLost`.
  */
 import { takeLarge } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
@@ -29,11 +29,14 @@ export type ForwardOutcome =
   | ForwardAnswer
   /** A frame before this one is missing, so this one was not run (frame-order.ts). */
   | { readonly kind: 'out-of-order'; readonly lastTaken: number }
-  /** `isOverloaded`: the peer gets no requests for now, and this frame was not run. */
+  /** If `isOverloaded`, the peer cannot take requests right now and this frame was not run. */
   | { readonly kind: 'failed'; readonly hasRunMaybe: boolean; readonly isOverloaded: boolean }
 
 export interface FetcherPorts {
-  /** Fetches `bytes` of a client's next replies from a peer; 0: the client has left. No reply above `lengthMax` is begun. */
+  /**
+   * Fetches up to `bytes` of a client's next replies. `bytes` is 0 if the client has disconnected. Replies longer than
+   * `lengthMax` are not started.
+   */
   fetchReplies(
     peerId: string,
     client: number,
@@ -41,27 +44,27 @@ export interface FetcherPorts {
     lengthMax: number,
     callback: (outcome: ForwardOutcome) => void,
   ): void
-  /** Undefined: the client has left. */
+  /** Returns undefined if the client has disconnected. */
   connectionOf(client: number): SessionConnection | undefined
   readonly clock: Clock
   frameOf(number: number): Frame | undefined
-  /** `isBorrowed`: the bytes are valid during the call only. */
+  /** If `isBorrowed`, the bytes are valid only during the call. */
   onReply(frame: Frame, item: ForwardItem, reply: Buffer, isBorrowed: boolean): void
-  /** Undefined: the client has left. */
+  /** `outcome` is undefined if the client has disconnected. */
   onLost(frame: Frame, item: ForwardItem, outcome: ForwardOutcome | undefined): void
 }
 
 export interface FetcherLimits {
-  /** Bytes asked for at a time: by all clients, and by one client at least and at most. */
+  /** Bytes requested at a time across all clients. The next two fields bound one client's share. */
   totalBytes: number
   pieceBytesMin: number
   pieceBytesMax: number
   pendingMax: number
-  /** Output that a client has yet to read, above which nothing more is fetched for this client. */
+  /** Fetching pauses for a client whose unsent output exceeds this size. */
   unsentBytes: number
-  /** Bytes of replies that wait for earlier ones, above which only the client's earliest replies are fetched. */
+  /** If more reply bytes than this are waiting behind earlier replies, only the client's earliest replies are fetched. */
   waitingBytes: number
-  /** Bytes of fetched replies that all clients have yet to read, above which only short replies are begun. */
+  /** Limit on fetched but unread bytes across all clients. Beyond it, only small replies are started. */
   heldBytes: number
 }
 
@@ -71,26 +74,26 @@ interface Fetch {
   readonly client: number
   /** In the order in which they were forwarded. */
   readonly items: Map<ForwardItem, Frame>
-  /** The reply that has come in part. */
+  /** The partially received reply. */
   partial: Buffer | null
   partialBytes: number
-  /** The length of the next reply, if the peer has not begun it for lack of room; else 0. */
+  /** Length of the next reply if the peer has not started it for lack of capacity, otherwise 0. */
   nextBytes: number
-  /** Its part of the room. */
+  /** Bytes reserved in the reply budget. */
   reservedBytes: number
-  /** Number of fetches in a row that did not reach the peer. */
+  /** Number of consecutive fetches that did not reach the peer. */
   unheardCount: number
 }
 
-/** Requests of the node itself: there is no client that could be slow. */
+/** Client number of internal requests, which need no client backpressure. */
 const NO_CLIENT = 0
 const LOOK_AGAIN_MS = 2
 const UNHEARD_MAX = 16
 /** A deferred request has run at the primary, or will, even if the fetch of its reply fails. */
 const MAYBE_RUN: ForwardOutcome = { kind: 'failed', hasRunMaybe: true, isOverloaded: false }
-/** In front of each piece: frame, place, length of the reply, offset of the piece in the reply, length of the piece. */
+/** Chunk header: frame number, index in the frame, reply length, chunk offset within the reply, chunk length. */
 const PIECE_HEAD_BYTES = 20
-/** In place of pieces: the length of the next reply. */
+/** A response of this size holds the length of the next reply instead of chunks. */
 const LENGTH_BYTES = 4
 
 export class ReplyFetcher {
@@ -104,14 +107,14 @@ export class ReplyFetcher {
     heldBytes: 256 * 2 ** 20,
   }
   readonly counters = { fetched: 0, delayed: 0 }
-  /** Replies that are deferred. */
+  /** Number of deferred replies. */
   count = 0
   readonly room: ReplyRoom
   readonly #ports: FetcherPorts
   readonly #byClient = new Map<number, Fetch[]>()
   #wanted: Fetch[] = []
   #delayed: Fetch[] = []
-  /** Those that wait for room, the oldest request first. */
+  /** Fetches of large replies that are waiting for capacity, oldest request first. */
   readonly #long: Fetch[] = []
   #pendingCount = 0
   #isAwake = false
@@ -121,7 +124,7 @@ export class ReplyFetcher {
     this.room = new ReplyRoom(ports.connectionOf, ports.clock.monotonicMs)
   }
 
-  /** The peer has deferred the reply of this item. */
+  /** Registers an item whose reply the peer has deferred. */
   add(peerId: string, client: number, frame: Frame, item: ForwardItem): void {
     let fetches = this.#byClient.get(client)
     if (fetches === undefined) {
@@ -154,17 +157,17 @@ export class ReplyFetcher {
       this.#request(this.#wanted.shift()!, false)
     while (this.#pendingCount < pendingMax && this.#long.length > 0 && this.room.isBelow(heldBytes))
       this.#request(this.#long.shift()!, true)
-    // Nothing tells this node that a client has read.
+    // There is no event for a client draining its output, so poll.
     if (this.#long.length > 0) this.#lookAgain()
   }
 
-  /** `isLong`: there is room for the reply whose length is known. */
+  /** If `isLong`, the next reply's length is known and there is capacity for it. */
   #request(fetch: Fetch, isLong: boolean): void {
     const { client, peerId } = fetch
     const { heldBytes, pendingMax, pieceBytesMax, pieceBytesMin, totalBytes } = this.limits
     const connection = client === NO_CLIENT ? undefined : this.#ports.connectionOf(client)
     const hasLeft = client !== NO_CLIENT && connection === undefined
-    // A reply that has begun takes its room on both nodes until its end.
+    // Always finish a partial reply, because it occupies memory on both nodes until it is complete.
     const isTaking = connection === undefined || this.#isTaking(fetch, connection)
     if (!isTaking && fetch.partial === null) return this.#backOff(fetch)
     if (fetch.nextBytes > 0 && !isLong && !hasLeft) return this.#awaitRoom(fetch)
@@ -178,7 +181,8 @@ export class ReplyFetcher {
       if (--this.#pendingCount < 0) assertionFailed('Each fetch gets one result.', { peerId })
       const isNext = this.#onOutcome(fetch, outcome, hasLeft, lengthMax)
       this.#reserve(fetch, fetch.partial?.length ?? 0)
-      // A reply may come in part before its frame's reply. No item waits for it yet, but the rest must be fetched.
+      // Part of a reply may arrive before the reply frame does. No item is registered for it yet, but the rest must be
+      // fetched.
       if (fetch.items.size === 0 && fetch.partial === null) this.#close(fetch)
       else if (isNext) this.#wanted.push(fetch)
       else this.#backOff(fetch)
@@ -186,7 +190,7 @@ export class ReplyFetcher {
     })
   }
 
-  /** False: the peer needs a moment. */
+  /** Returns false if the next fetch should back off. */
   #onOutcome(fetch: Fetch, outcome: ForwardOutcome, hasLeft: boolean, lengthMax: number): boolean {
     if (!hasLeft && wasNotHeard(outcome) && ++fetch.unheardCount <= UNHEARD_MAX) return false
     fetch.unheardCount = 0
@@ -197,7 +201,7 @@ export class ReplyFetcher {
       this.#onPieces(fetch, outcome.bytes, outcome.start, outcome.end)
     else {
       fetch.nextBytes = outcome.bytes.readUInt32LE(outcome.start)
-      // The peer has cancelled a reply that had begun.
+      // Any partially received reply has been canceled by the peer.
       fetch.partial = null
       fetch.partialBytes = 0
       return fetch.nextBytes > lengthMax
@@ -243,7 +247,7 @@ export class ReplyFetcher {
     })
   }
 
-  /** Malformed pieces end the fetch as if it had failed. */
+  /** A malformed chunk is treated as a failed fetch. */
   #onPieces(fetch: Fetch, bytes: Buffer, start: number, end: number): void {
     let at = start
     while (at < end) {
@@ -277,7 +281,7 @@ export class ReplyFetcher {
     }
   }
 
-  /** A deferred reply may come before its frame's reply, which adds the item here. */
+  /** The item may not be registered yet, since a deferred reply can arrive before the reply frame. */
   #forget(fetch: Fetch, item: ForwardItem): void {
     if (fetch.items.delete(item)) this.count--
   }
@@ -300,7 +304,10 @@ function firstOrderOf({ items }: Fetch): number {
   return Number.POSITIVE_INFINITY
 }
 
-/** The complete reply, in its own buffer, once the last piece has come. Late pieces of a reply given up before are skipped. */
+/**
+ * Appends a chunk, and returns the reply in its own buffer once it is complete. Late chunks of an abandoned reply are
+ * ignored.
+ */
 function gather(
   fetch: Fetch,
   length: number,

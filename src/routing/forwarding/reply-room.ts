@@ -1,8 +1,9 @@
 /**
- * Reply room [Machine]: counts what fetched replies take at this node, from the fetch of their first piece until their clients have
- * read them. Without it, many readers of one large value would each have a copy here at the same moment.
+ * Accounts for the memory that fetched replies use on this node, from fetching their first chunk until the client has
+ * read them. Without this, many readers of one large value would each hold a copy here at the same time.
  *
- * A client that reads nothing must not keep the room from others for ever: while it is needed, such a client is closed.
+ * A client that stops reading must not hold the budget indefinitely, so it is disconnected when other clients need the
+ * memory.
  */
 import type { SessionConnection } from '../../session/session.ts'
 
@@ -15,7 +16,7 @@ interface Reader {
 }
 
 export class ReplyRoom {
-  /** For replies that are asked for or have come in part. */
+  /** Reserved for replies that have been requested or partially received. */
   reservedBytes = 0
   readonly #connectionOf: (client: number) => SessionConnection | undefined
   readonly #monotonicMs: () => number
@@ -30,12 +31,15 @@ export class ReplyRoom {
     return this.reservedBytes + this.#sum('queuedBytes')
   }
 
-  /** The client has got a fetched reply. */
+  /** Starts tracking a client that has been given a fetched reply. */
   addReader(client: number): void {
     this.#readers.set(client, { unsentBytes: 0, movedMs: this.#monotonicMs() })
   }
 
-  /** Replies that wait behind earlier ones leave only when those have come. So they never keep out the last fetch. */
+  /**
+   * Replies queued behind earlier ones cannot drain until those arrive. To avoid deadlock, they never block the only
+   * remaining fetch.
+   */
   isBelow(bytesMax: number): boolean {
     return this.bytes < bytesMax || (this.reservedBytes === 0 && this.#sum('unsentBytes') < bytesMax)
   }

@@ -1,5 +1,5 @@
 /**
- * Request keys [Machine]: which arguments of a request are keys, and the slots of these keys. Refilled for each request.
+ * Extracts the key positions and slots of a request. One instance is reused across requests.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
@@ -10,7 +10,7 @@ export class RequestKeys {
   /** Indexes of the arguments that are keys. */
   readonly positions: number[] = []
   readonly slots: number[] = []
-  /** Key finders of commands read the arguments through this call. */
+  /** The call through which a command's key finder reads the arguments. */
   readonly #call: Call
 
   constructor(call: Call) {
@@ -25,13 +25,16 @@ export class RequestKeys {
     this.count = this.positions.length
   }
 
-  /** The first key of each of the first two slots, for an error. */
+  /** Returns the first key of each of the first two slots, for use in an error message. */
   ofTwoSlots(args: Args): Buffer[] {
     const other = this.slots.findIndex((slot) => slot !== this.slots[0])
     return (other === -1 ? [0] : [0, other]).map((i) => args.copy(this.positions[i]!))
   }
 
-  /** Does a key group decide the slot of a key that was read? Clients cannot compute that slot, so they get no -MOVED. */
+  /**
+   * Whether any key's slot is determined by a key group. Clients cannot compute such slots, so they are not sent
+   * -MOVED.
+   */
   hasGrouped({ bytes, ends, starts }: Args): boolean {
     const { groups } = this.#call.space
     return this.positions.some((i) => groups.patternOf(bytes, starts[i]!, ends[i]!) !== undefined)

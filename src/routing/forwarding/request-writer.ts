@@ -1,5 +1,5 @@
 /**
- * Request writer [Machine]: encodes requests of this node as a client would send them: a count, then words.
+ * Encodes internally generated requests as RESP arrays, as a client would send them.
  */
 import { ReplyWriter, SlabPool } from '../../../resp/index.ts'
 
@@ -21,7 +21,7 @@ export class RequestWriter {
     return this
   }
 
-  /** A copy of the request. */
+  /** Returns a copy of the request and resets the writer. */
   end(): Buffer {
     const raw = Buffer.from(this.#out.detach())
     this.#out.reset(true)

@@ -1,5 +1,5 @@
 /**
- * Router settings [Data]: what operators and tests can change about routing while a node runs.
+ * Routing settings that operators and tests can change at runtime.
  */
 import type { ConsistencyPolicy } from '../../session/consistency-policy.ts'
 import type { Session } from '../../session/session.ts'
@@ -9,10 +9,10 @@ export interface RouterSettings {
   redirects: boolean
   /** Serve reads even if no quorum of owners can be reached. */
   allowsStaleReads: boolean
-  /** Limit for a reply that is joined from several nodes. */
+  /** Size limit for a reply that is merged from several nodes. */
   replyBytesMax: number
-  /** Consistency levels that depend on keys; null: there are none. */
+  /** Per-key consistency levels, or null if none are configured. */
   policy: ConsistencyPolicy | null
-  /** `host:port` of a node for its clients. */
+  /** Returns the client-facing `host:port` of a node. */
   clientAddressOf(id: string, session: Session): string | undefined
 }

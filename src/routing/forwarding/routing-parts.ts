@@ -1,5 +1,5 @@
 /**
- * Routing parts [Data]: what the router and the strategies behind it share, besides the context of the node.
+ * Dependencies shared by the router and its routing strategies, in addition to the mesh context.
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -33,12 +33,12 @@ export interface RoutingParts extends MeshContext {
   /** Runs sub-requests here as if another node had forwarded them. */
   readonly host: ForwardedHost
   readonly settings: RouterSettings
-  /** Runs a request that has waited, as a turn of its own. */
+  /** Runs a previously parked request in its own turn. */
   run(session: Session, args: Args): void
-  /** Calls `run` when this round of the event loop has ended. */
+  /** Calls `run` after the current event loop iteration. */
   soon(run: () => void): void
   /** All reachable peers that may hold data. */
   reachablePeers(): readonly string[]
-  /** SWAPDB has changed which logical database is which physical one. */
+  /** Called after SWAPDB has changed the mapping from logical to physical databases. */
   onDatabasesSwapped(): void
 }

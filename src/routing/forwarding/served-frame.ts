@@ -1,6 +1,6 @@
 /**
- * Served frame [Machine]: one frame of requests that has come over a link, until its replies have left. The object then serves the
- * next frame, with its session and its lists.
+ * Tracks one incoming request frame until its replies have been sent. The object is then reused for another frame,
+ * along with its session and arrays.
  */
 
 import type { Spares } from '../../../resp/index.ts'
@@ -16,7 +16,7 @@ import type { FrameFlowControl, ReplyBacklog } from './reply-backlog.ts'
 import { WritePermit } from './write-permit.ts'
 
 export const MALFORMED_FRAME = 'malformed forward frame'
-/** The fields of a reply while no replica holds a lease. */
+/** The reply fields used while no replica holds a lease. */
 export const NO_LEASE = [0, 0]
 
 interface ServedFrameParts extends Pick<MeshContext, 'clock'> {
@@ -36,9 +36,9 @@ export class ServedFrame {
   #from: Correspondent | null = null
   #correlation = 0
   #traced: FrameTracer | null = null
-  /** Under which the coordinator may request the outcome of early replies; 0: none were sent. */
+  /** The number by which the coordinator can query the outcome of early replies, or 0 if none were sent. */
   #earlyNumber = 0
-  /** The requests run, or `replyEarly` will be called. */
+  /** True while requests are running or a call to `replyEarly` is outstanding. */
   #isInUse = false
 
   constructor(parts: ServedFrameParts) {
@@ -53,7 +53,7 @@ export class ServedFrame {
     this.#forwarded.permit = new WritePermit()
   }
 
-  /** The frame is well-formed. True: call `replyEarly` when the effects of this round are on their way. */
+  /** Runs a well-formed frame. If this returns true, call `replyEarly` once this iteration's effects have been sent. */
   run(from: Correspondent, arrival: Arrival): boolean {
     const { bytes, end, fields, start } = arrival
     const { id } = from.peer

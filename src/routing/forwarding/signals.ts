@@ -1,7 +1,7 @@
 /**
- * Signals [Rule]: the errors after which a coordinator sends a request again: -NOTPRIMARY, -NOSCRIPT, and the -TRYAGAIN of a read
- * that no quorum has voted for. A script can write and then reply with any of these texts. So in a frame a signal begins with a
- * byte that begins no reply, in place of its dash.
+ * Encodes signals: errors that make a coordinator resend a request. These are -NOTPRIMARY, -NOSCRIPT, and the -TRYAGAIN
+ * for a read that did not get a quorum of votes. A script could write and then return any of these strings, so within a
+ * frame a signal's leading dash is replaced with a byte that cannot start a RESP reply.
  */
 import type { Session } from '../../session/session.ts'
 import { FENCED, NOT_PRIMARY } from './refusals.ts'
@@ -15,7 +15,7 @@ export function isSignalError(error: string): boolean {
   return error === NOT_PRIMARY || error === FENCED
 }
 
-/** Replies with a refusal that may be -NOTPRIMARY. The result tells the caller of a router not to run the request. */
+/** Writes an error reply, flagged as a signal if it is -NOTPRIMARY. Returns false, the router's result for "do not run". */
 export function refuseOrSignal(session: Session, error: string): false {
   session.isSignalling = isSignalError(error)
   session.writer.error(error)
@@ -27,7 +27,7 @@ export function isNotPrimary(replies: Buffer, start = 0): boolean {
   return replies.toString('latin1', start + 1, start + 1 + NOT_PRIMARY_CODE.length) === NOT_PRIMARY_CODE
 }
 
-/** Makes a signal of the reply at `start`, if it is an error. */
+/** Converts the reply at `start` to a signal if it is an error. */
 export function markSignal(replies: Buffer, start: number): Buffer {
   if (replies[start] === MINUS) replies[start] = SIGNAL
   return replies
@@ -37,7 +37,7 @@ export function isSignal(replies: Buffer, start: number): boolean {
   return replies[start] === SIGNAL
 }
 
-/** Is the reply at `start` a signal? It is an ordinary error afterwards. */
+/** If the reply at `start` is a signal, converts it back to an ordinary error and returns true. */
 export function takeSignal(replies: Buffer, start = 0): boolean {
   if (!isSignal(replies, start)) return false
   replies[start] = MINUS

@@ -1,7 +1,7 @@
 /**
- * Slot rule [Rule]: when a request that must see all its keys at one moment may run. With `placement together`, or while
- * only one node holds data, it always runs. Otherwise all its keys must lie in one slot. Two slots that have the same
- * primary today are not enough: the application would stop working when a node joins.
+ * Decides whether a request that needs an atomic view of its keys may run. In single-primary mode, or while only one
+ * node holds data, it always may. Otherwise all its keys must be in one slot. It is not enough for two slots to
+ * currently share a primary, because the application would break when a node joins.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
@@ -10,10 +10,10 @@ import type { CommandRow } from '../../commands/command-row.ts'
 import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { RequestKeys } from './request-keys.ts'
 
-/** Only so much of a pattern is read for its slot. */
+/** Length of the pattern prefix that is examined to determine its slot. */
 const LITERAL_BYTES_MAX = 4096
 
-/** All slots have the same owners in the same order, so they have one primary at every moment. */
+/** Whether all slots have the same owners in the same order, and therefore always share one primary. */
 export function isTogether(roles: SlotRoles): boolean {
   return roles.isTogether || roles.table.members.length <= 1
 }
@@ -23,12 +23,12 @@ export function isOneSlot(slots: readonly number[], slot: number): boolean {
   return true
 }
 
-/** True: the request can neither be split by node nor run in steps. */
+/** Whether the request can be neither split by node nor run in steps. */
 export function needsOneSlot(row: CommandRow, keys: RequestKeys): boolean {
   return row.spread === 'one-slot' || (row.spread === undefined && !isReadOf(row, keys))
 }
 
-/** SORT without STORE has one key argument, beside the keys that values name. */
+/** Whether the request is read-only. This includes SORT without STORE, recognized by having only one key argument. */
 export function isReadOf(row: CommandRow, keys: RequestKeys): boolean {
   return (row.flags & READONLY) !== 0 || (row.namedByValues !== undefined && keys.count === 1)
 }
@@ -38,18 +38,18 @@ export interface ReplicaCopies {
   admitRead(slot: number): boolean
 }
 
-/** Could this read see half of a transaction? A script and SORT may read more keys than they name. */
+/** Whether this read could observe a partial transaction. Scripts and SORT may read undeclared keys. */
 export function readsRelatedKeys(row: CommandRow, { slots }: RequestKeys, roles: SlotRoles): boolean {
   if (row.spread === 'one-slot' || row.namedByValues !== undefined) return true
   return slots.length > 1 && (roles.isTogether || new Set(slots).size < slots.length)
 }
 
-/** Do the values of this request name keys that may lie outside the slot? */
+/** Whether the request's patterns (SORT BY and GET) can reference keys outside the slot. */
 export function namesOtherSlots(row: CommandRow, call: Call, args: Args, slot: number): boolean {
   return strayPatternOf(row, call, args, slot) !== 0
 }
 
-/** The argument with the first pattern for such keys; 0: there is none. */
+/** Returns the argument index of the first pattern that can reference keys outside the slot, or 0. */
 export function strayPatternOf(row: CommandRow, call: Call, args: Args, slot: number): number {
   if (row.namedByValues === undefined) return 0
   const patterns: number[] = []
@@ -60,7 +60,10 @@ export function strayPatternOf(row: CommandRow, call: Call, args: Args, slot: nu
   return patterns.find((i) => call.space.groups.slotOfPrefix(args.text(i).split('*')[0]!) !== slot) ?? 0
 }
 
-/** The slot of all keys that KEYS or SCAN can find; -1: they may be anywhere, or it is another command. */
+/**
+ * Returns the one slot that holds all keys a KEYS or SCAN pattern can match. Returns -1 if there is none, and for other
+ * commands.
+ */
 export function slotOfScan(call: Call, row: CommandRow, args: Args): number {
   let at = row.name === 'keys' ? 1 : 0
   if (row.name === 'scan')
@@ -75,7 +78,10 @@ export function slotOfScan(call: Call, row: CommandRow, args: Args): number {
   return groups.slotOf(Buffer.from(literal, 'latin1'), 0, literal.length)
 }
 
-/** Costs little more than its reply. Not so scripts, SORT, and commands that compute over several keys, such as SUNION and LCS. */
+/**
+ * Whether the command costs little more than producing its reply. False for scripts, SORT, and multi-key computations
+ * such as SUNION and LCS.
+ */
 export function isPlain({ findKeys, keys, script, spread }: CommandRow): boolean {
   if (script !== undefined) return false
   return spread === 'by-slot' || spread === 'one-slot' || (keys.first === keys.last && findKeys === undefined)

@@ -1,12 +1,12 @@
 /**
- * Split request [Machine]: one request over keys of several nodes, sent as one request to each of them.
+ * Splits a request whose keys span several nodes into one sub-request per node.
  *
  *   MGET a b c d  ->  node 1: MGET a c   ->  [1, 3] \
  *                     node 2: MGET b d   ->  [2, 4] /  [1, 2, 3, 4]
  *
- * Each sub-request is as atomic and as confirmed as a request over one node's keys. Together they are not atomic: another client
- * may see some of them run before the others, and one may be refused when others have run. If a sub-request comes back because
- * its slots have moved, it is split again by the current primaries.
+ * Each sub-request has the atomicity and commit guarantees of a single-node request. The request as a whole is not
+ * atomic: another client may see some sub-requests before the others, and one may be refused after others have run. A
+ * sub-request that is refused because its slots have moved is split again among the current primaries.
  */
 import { type Args, replyEnd } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
@@ -24,7 +24,7 @@ export interface SplitOptions {
   readonly isWrite: boolean
   readonly database: number
   readonly clientFlags: number
-  /** Of the whole request, if it was forwarded before. */
+  /** Retry history of the whole request, if it was forwarded before. */
   readonly tries?: Tries
 }
 
@@ -42,7 +42,7 @@ interface SubRequest {
 /** The sub-request number of all keys before the first split. */
 const COMPLETE = -1
 const LF = 10
-/** Elements that are longer than this on average are not copied. */
+/** Elements are not copied if their average size exceeds this. */
 const LONG_ELEMENT_BYTES = 65_536
 
 export class SplitRequest implements SubRequestTaker {
@@ -58,7 +58,7 @@ export class SplitRequest implements SubRequestTaker {
   #pendingCount = 0
   #hasError = false
 
-  /** `args`: the command name, then each key with its values. `done` may be called within the call. */
+  /** `args` is the command name followed by each key with its values. `done` may be called synchronously. */
   constructor(
     parts: SubRequestParts,
     options: SplitOptions,
@@ -77,14 +77,14 @@ export class SplitRequest implements SubRequestTaker {
     return this.#subOf.length
   }
 
-  /** The replies of all sub-requests, once they have come. */
+  /** The sub-request replies received so far. */
   get replies(): Buffer[] {
     const replies: Buffer[] = []
     for (const { reply } of this.#subs) if (reply !== null) replies.push(reply)
     return replies
   }
 
-  /** Passes on each key's element of the replies, which are arrays, in the order of the keys. False: one is malformed. */
+  /** Visits each key's element in the array replies, in key order. Returns false if a reply is malformed. */
   eachElement(take: (bytes: Buffer, start: number, end: number) => void): boolean {
     for (const sub of this.#subs) if (sub.reply !== null) sub.at = sub.reply.indexOf(LF) + 1
     for (const number of this.#subOf) {
@@ -101,7 +101,7 @@ export class SplitRequest implements SubRequestTaker {
     return true
   }
 
-  /** One array with the elements of all keys, in chunks if they are too long to be copied. */
+  /** Returns one array reply with the elements for all keys, as chunks if they are too large to copy. */
   joined(): Buffer | readonly Buffer[] {
     const head = arrayHead(this.keyCount)
     const chunks = [head]
@@ -150,7 +150,7 @@ export class SplitRequest implements SubRequestTaker {
     for (let place = first; place < end; place++) this.#send(place, this.#rawOf(args, first, place), tries)
   }
 
-  /** The slot's sub-request, among those from `first` on; created if there is none. */
+  /** Finds or creates the sub-request for the slot's primary, searching from index `first`. */
   #subFor(slot: number, first: number): number {
     const primary = this.#parts.roles.primaries[slot]!
     let place = first
@@ -162,7 +162,7 @@ export class SplitRequest implements SubRequestTaker {
     return place
   }
 
-  /** `args` holds all keys that are now in sub-requests from `first` on. */
+  /** Encodes sub-request `index`. `args` holds all keys assigned to the sub-requests from `first` onward. */
   #rawOf({ bytes, ends, starts }: Args, first: number, place: number): Buffer {
     const { name, step } = this.#options
     const writer = this.#parts.writer.begin(1 + this.#subs[place]!.keyCount * step).text(name)

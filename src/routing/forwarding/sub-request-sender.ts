@@ -1,7 +1,7 @@
 /**
- * Sub-request sender [Machine]: sends a sub-request to the node that is to run it. To a peer, it travels like any forwarded
- * request. On this node it runs at once, as if a peer had forwarded it. So slot recovery, confirmation and refusal work the
- * same wherever it runs, and the client's next request cannot overtake it.
+ * Sends a sub-request to its target node. For a peer, it is forwarded like any other request. Locally, it runs
+ * immediately as if a peer had forwarded it. Slot recovery, commit and refusal therefore work the same everywhere, and
+ * the client's next request cannot overtake it.
  */
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
 import type { KeyGroups } from '../../store/index/key-groups.ts'
@@ -20,13 +20,12 @@ export interface SubRequest {
   readonly slot: number
   readonly isWrite: boolean
   readonly isPlain?: boolean
-  /** All its keys lie in `slot`. */
+  /** All its keys are in `slot`. */
   readonly isOneSlot?: boolean
   readonly database: number
   readonly clientFlags: number
 }
 
-/** What is needed to send sub-requests. */
 export interface SubRequestParts extends RoutingParts {
   readonly groups: KeyGroups
   readonly sender: SubRequestSender
@@ -35,7 +34,7 @@ export interface SubRequestParts extends RoutingParts {
 
 /** Receives the reply of a sub-request, and chooses a new node when the first one did not run it. */
 export interface SubRequestTaker extends ReplyTaker {
-  /** `raw`: the bytes of the sub-request. */
+  /** `raw` is the encoded sub-request. */
   reroute(place: number, tries: Tries, raw: Buffer): void
 }
 
@@ -56,10 +55,13 @@ export class SubRequestSender {
     this.#host = withSmallBuffers(parts.host)
   }
 
-  /** False: the sub-request is parked here, and the client's next requests must wait for it. The reply may come within the call. */
+  /**
+   * Returns false if the sub-request was parked locally, in which case the client's next requests must wait for it. The
+   * reply may be delivered synchronously.
+   */
   send(nodeId: string, request: SubRequest, taker: SubRequestTaker, place: number, tries: Tries): boolean {
     const { forwards, selfId } = this.#parts
-    // The earlier requests of a client that is held may still wait in a frame for this node.
+    // A paused client may still have earlier requests queued in a frame for this node.
     if (nodeId === selfId && !forwards.order.holds(clientOf(request.clientFlags)))
       return this.#runHere(request, taker, place, tries)
     forwards.forwardRaw(nodeId, request.raw, this.#itemOf(request, taker, place, tries))
@@ -96,8 +98,8 @@ export class SubRequestSender {
 }
 
 /**
- * Sends a request about one key, made by this node, to the key's primary, also when the primary changes meanwhile. `words`: the
- * request; one of them is the key. The reply comes once, perhaps within the call.
+ * Sends an internally generated single-key request to the key's primary, following primary changes. `argv` is the whole
+ * request, including the key. `onReply` is called once, possibly synchronously.
  */
 export function sendSubRequest(
   parts: SubRequestParts,
@@ -127,14 +129,14 @@ export function sendSubRequest(
   send(NO_TRIES)
 }
 
-/** The arguments of a raw request that this node made. */
+/** Parses an internally generated request. */
 export function wordsOf(raw: Buffer): Args {
   const args = requestIn(raw)
   if (args === undefined) throw new Error('a generated request does not parse')
   return args
 }
 
-/** The arguments of the first request in these bytes; undefined: they are malformed. */
+/** Parses the first request in `raw`. Returns undefined if it is malformed. */
 export function requestIn(raw: Buffer): Args | undefined {
   const parser = new RequestParser(defaultParserLimits())
   const args = new Args()

@@ -1,6 +1,7 @@
 /**
- * Turn barriers [Machine]: holds back the replies of requests that ran on this node until a quorum has confirmed their
- * writes, or has voted for their reads (read-index.ts). All such replies of one turn of a client share one barrier.
+ * Holds back the replies to locally executed requests until a quorum has committed their writes or voted for their
+ * reads (read-index.ts). All such replies in one turn (the requests that a connection serves in one go) share a
+ * barrier.
  */
 
 import { type Args, Spares } from '../../../resp/index.ts'
@@ -18,22 +19,22 @@ import { STALE, UNCONFIRMED } from './refusals.ts'
 import { RequestKeys } from './request-keys.ts'
 import type { RoutingParts } from './routing-parts.ts'
 
-/** Longer requests that changed nothing are not kept for a second run, which is rarely needed. */
+/** Larger requests that changed nothing are not copied for a retry, which is rarely needed. */
 const REPEATED_BYTES_MAX = 16_384
 
 const SPARES_MAX = 1024
 
 export interface TurnBarriersParts extends RoutingParts {
-  /** `isOver`: even reads at level ONE need votes of other owners. `look` checks that before each turn. */
+  /** Refreshed before each turn. While the lease has expired, even reads at level ONE need votes from other owners. */
   readonly lease: { readonly isOver: boolean; readonly lookedMs: number; look(): void }
 }
 
 export class TurnBarriers {
-  /** The request that runs only reads one key of this slot; -1: its reply may show any write. */
+  /** The slot of the current request if it only reads one key, or -1 if its reply may expose any write. */
   readSlot = -1
   readonly #parts: TurnBarriersParts
   readonly #keys: RequestKeys
-  /** Of the turns that run. There are several when a request serves clients that have waited. */
+  /** The turns in progress. There are several when a request unblocks waiting clients. */
   readonly #turns: HeldReplies[] = []
   readonly #spares: Spares<HeldReplies> = new Spares(SPARES_MAX, () => new HeldReplies(this.#spares))
   /** The last request that changed nothing. */
@@ -70,7 +71,7 @@ export class TurnBarriers {
     this.#unchanged = keys.count === 0 ? null : args
   }
 
-  /** All writes of the turn are known: seal the barrier, so that it can be confirmed. */
+  /** Seals the barrier so that it can complete, now that all writes of the turn are known. */
   onTurnEnd(session: Session): void {
     const turn = this.#turnOf(session)
     if (turn === undefined) return
@@ -118,7 +119,7 @@ export class TurnBarriers {
     if (!leases.isStable(number)) leases.join(this.#turnFor(session, length, false).barrier, number)
   }
 
-  /** `length`: where the reply begins. */
+  /** `length` is the output offset at which the reply begins. */
   #turnFor(session: Session, length: number, mayRepeat: boolean): HeldReplies {
     let turn = this.#turnOf(session)
     if (turn !== undefined) return turn
@@ -132,7 +133,7 @@ export class TurnBarriers {
   #repeat(session: Session): RunAgain | null {
     const { call, forwards } = this.#parts
     const args = this.#unchanged
-    // A command of a transaction cannot run again without the transaction.
+    // A command inside a transaction cannot be retried on its own.
     if (args === null || args !== call.args || args.requestEnd - args.requestStart > REPEATED_BYTES_MAX)
       return null
     // A forwarded request that blocks would hold up all others in its frame.
@@ -147,7 +148,7 @@ export class TurnBarriers {
   }
 }
 
-/** Fills an item for the present request of a client. The caller says where the reply goes. */
+/** Populates an item from the client's current request. The caller sets the reply's destination. */
 export function describe(item: ForwardItem, session: Session, slot: number, isWrite: boolean): ForwardItem {
   item.slot = slot
   item.isWrite = isWrite
@@ -158,7 +159,7 @@ export function describe(item: ForwardItem, session: Session, slot: number, isWr
   return item
 }
 
-/** Runs the turn's only request again; false: that is not possible. */
+/** Retries the turn's only request. Returns false if that is not possible. */
 type RunAgain = (turn: HeldReplies) => boolean
 
 /**
@@ -167,14 +168,15 @@ type RunAgain = (turn: HeldReplies) => boolean
  *   replies of the turn   +----+-----------+-----+------+
  *                         | GET|  SET  OK  | GET | SET  |  -> later turns
  *                         +----+^----------+-----+------+
- *                               place: nothing behind it leaves before it is filled
+ *                               placeholder: nothing after it is sent until it is filled
  *
- * Once they are confirmed, the place is filled with nothing and all replies leave in order. Else wrong replies are replaced
- * first: a write gets -TIMEOUT; a command that changed nothing runs again, if its client has sent no request since.
+ * On commit, the placeholder is filled with zero bytes and all replies are sent in order. On failure, the invalid
+ * replies are replaced first: a write gets -TIMEOUT, and a command that changed nothing is retried if its client has
+ * sent no request since.
  */
 export class HeldReplies implements BarrierOwner {
   readonly barrier = new Barrier(false, this)
-  /** Null while this object is a spare. */
+  /** Null while this object is in the pool. */
   connection: SessionConnection | null = null
   #place = 0
   readonly #distances: number[] = []
@@ -183,12 +185,12 @@ export class HeldReplies implements BarrierOwner {
   #runAgain: RunAgain | null = null
   readonly #spares: Spares<HeldReplies> | null
 
-  /** It joins the spares when its replies are confirmed. */
+  /** The object returns itself to `pool` when its barrier succeeds. */
   constructor(spares: Spares<HeldReplies> | null = null) {
     this.#spares = spares
   }
 
-  /** `length`: where the first held reply begins in the output. */
+  /** `length` is the output offset of the first held reply. */
   begin(connection: SessionConnection, length: number, runAgain: RunAgain | null): void {
     this.connection = connection
     this.#place = connection.reserveReply(length)
@@ -223,7 +225,7 @@ export class HeldReplies implements BarrierOwner {
     )
   }
 
-  /** The reply of the request that ran again. */
+  /** Receives the reply to the retried request. */
   fillReply(_place: number, reply: Buffer): void {
     this.#replace(this.#distances, [reply])
   }

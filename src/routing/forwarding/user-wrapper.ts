@@ -1,9 +1,11 @@
 /**
- * User wrapper [Rule]: a script or a transaction of a restricted user on its way to the primary, which checks each of its commands.
+ * Wraps a restricted user's script or transaction for forwarding, so that the primary can check each command against
+ * the ACL.
  *
  *   MESH-AS  name  rules  request
  *
- * The rules travel, and not only the name. So it does no harm if the primary has not heard of a change of the user yet.
+ * The rules are sent along with the name, so it does not matter if the primary has not yet received a change to the
+ * user.
  */
 import { Args } from '../../../resp/index.ts'
 import { permissionsOf, type User } from '../../users/user.ts'
@@ -19,7 +21,7 @@ export function wrapped(user: User, request: Buffer): Buffer {
     .bytes
 }
 
-/** The request inside; undefined: this is no wrapper. */
+/** Returns the inner request, or undefined if `args` is not a wrapper. */
 export function unwrapped(args: Args): Buffer | undefined {
   return args.count === 4 && args.is(0, AS_USER)
     ? args.bytes.subarray(args.starts[3]!, args.ends[3]!)

@@ -18,7 +18,7 @@ export class WritePermit {
     return this
   }
 
-  /** False: the deadline has passed, the link has closed, or the coordinator has revoked its permits. */
+  /** Returns false if the deadline has passed, the link has closed, or the coordinator has revoked its permits. */
   isValidAt(nowMs: number): boolean {
     return nowMs < this.#deadlineMs && this.generation >= this.#link.minGeneration
   }

@@ -1,13 +1,13 @@
 /**
- * Conditional store [Machine]: lets another node write a key whose primary is this node. `store` sets an entry that the
- * other node has made, or removes the key. `take` gives the key the value of another key without sending it: all owners of
- * this key hold the other one too, and move the value themselves.
+ * Implements the internal commands with which another node writes a key whose primary is this node. `store` sets the
+ * key to an entry built by the other node, or removes it. `take` moves another key's value to the key without
+ * transferring it: all owners of the destination also own the source, and move the value locally.
  *
- *   store   key condition entry {class event}*            -> the key's new version token; nil: the condition does not hold
- *   take    key condition source version {class event}*   -> the same; 0: the source has another version here
+ *   store   key condition entry {class event}*           -> the new version token, or nil if the condition fails
+ *   take    key condition source version {class event}*  -> likewise, or 0 if the source version differs here
  *
- * The condition is `any`, `absent`, or the version token that the key must have (`KeyState.token`). The write itself is
- * like any other: owners confirm it, keyspace events announce it, and it wakes clients that are blocked on the key.
+ * The condition is `any`, `absent`, or the version token that the key must have (`KeyState.token`). The write is like
+ * any other: it is committed by a quorum, emits keyspace events, and wakes clients blocked on the key.
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -26,7 +26,7 @@ export const STORE = 'MESH-STORE'
 export const TAKE = 'MESH-TAKE'
 export const ANY = 'any'
 export const ABSENT = 'absent'
-/** Not a condition: the entry is a HyperLogLog, and is merged into that of the key. */
+/** Passed instead of a condition: the entry is a HyperLogLog to be merged into the key's value. */
 export const MERGE = 'merge'
 
 const KEY = 1
@@ -68,7 +68,7 @@ export class ConditionalStore {
     this.#dispatch.onWritten(session, length)
   }
 
-  /** The same condition applies. The value is neither copied nor sent. */
+  /** Has the same precondition as `store`. The value is neither copied nor sent. */
   take(session: Session, args: Args): void {
     const { effects, space } = this.#call
     const { writer } = session
@@ -131,7 +131,7 @@ export class ConditionalStore {
     return true
   }
 
-  /** The entry is decoded under a temporary key first, so that a broken one does not destroy the existing value. */
+  /** Decodes the entry under a temporary key first, so that a malformed entry does not destroy the existing value. */
   #put(database: number, args: Args): boolean {
     const { effects, space } = this.#call
     const { observer } = space

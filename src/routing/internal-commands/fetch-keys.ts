@@ -1,12 +1,11 @@
 /**
- * Fetch keys [Rule]: sends one query about several keys to their primaries. Each primary replies with one string for each of
- * its keys.
+ * Sends a multi-key query to the primaries of its keys. Each primary replies with one string per key.
  */
 import { MALFORMED } from '../forwarding/refusals.ts'
 import { SplitRequest } from '../forwarding/split-request.ts'
 import { type SubRequestParts, wordsOf } from '../forwarding/sub-request-sender.ts'
 
-/** Limit for all entries of one request together. */
+/** Limit on the total size of the entries fetched for one request. */
 export const BROUGHT_BYTES_MAX = 63 * 1024 * 1024
 export const TOO_LARGE = 'ERR the values are too large to be fetched from several nodes'
 
@@ -18,7 +17,7 @@ export interface Question {
   readonly clientFlags: number
 }
 
-/** Either the error, or one string for each key. */
+/** Receives either an error or one string per key. */
 export type Answers = (error: Buffer | undefined, answers: readonly Buffer[]) => void
 
 export function queryKeys(parts: SubRequestParts, question: Question, done: Answers): SplitRequest {

@@ -1,16 +1,16 @@
 /**
- * Internal commands [Machine]: commands that coordinators send to a primary on behalf of their clients, and that no client
- * can send: versions of watched keys, complete entries, and whole transactions.
+ * Implements the internal commands that a coordinator sends to a primary on behalf of a client. Clients cannot call
+ * them directly.
  *
- *   versions      key [key ...]                     -> one version token for each key
- *   entries       key [key ...]                     -> each entry as it is sent to owners that missed it; empty: no such key
- *   sources       key [key ...]                     -> the same, once all earlier writes of this node are confirmed
- *   moving        key                               -> the same, but a long value does not travel: only its version token
- *   store, take   (conditional-store.ts)            -> the key gets an entry that another node made, or another key's value
- *   transaction   {database key version}* requests  -> the reply of EXEC
+ *   versions      key [key ...]                     -> one version token per key
+ *   entries       key [key ...]                     -> each entry in replication format, or empty if missing
+ *   sources       key [key ...]                     -> like entries, once this node's earlier writes have committed
+ *   moving        key                               -> like sources, but only the version token of a large value
+ *   store, take   (conditional-store.ts)            -> sets the key to a given entry, or to another key's value
+ *   transaction   {database key version}* requests  -> the EXEC reply
  *
- * They come as requests in forwarded frames, so they are parked, routed again and confirmed like any other. The queue of a
- * transaction goes through dispatch request by request, between a MULTI and an EXEC of its own.
+ * They arrive in forwarded frames, so they are parked, rerouted and committed like any other request. A transaction's
+ * queued requests are dispatched one by one between a synthetic MULTI and EXEC.
  */
 
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
@@ -61,12 +61,15 @@ const DASH = 45
 const MULTI = Args.from('MULTI')
 const EXEC = Args.from('EXEC')
 const WORDS_PER_WATCH = 3
-/** The version token of a key without entry and tombstone. */
+/** The version token of a key with neither an entry nor a tombstone. */
 const NEVER_HEARD_OF = 'none 0 0'
 
 const READ_ANY_TYPE = ['GET', 'HGETALL', 'LRANGE 0 -1', 'SMEMBERS', 'ZRANGE 0 -1', 'XRANGE - +']
 const REPLACE = ['DEL', 'SET value']
-/** An internal command, the requests that its user needs the right to, and the first and last argument to which they apply. */
+/**
+ * For each internal command, the equivalent client commands that the user must be allowed to run, and the first and
+ * last key argument to check.
+ */
 const EQUIVALENTS = (
   [
     [VERSIONS, ['WATCH'], 1, Number.POSITIVE_INFINITY],
@@ -86,7 +89,7 @@ export class InternalCommands {
   readonly #parts: RoutingParts
   readonly #keyState: KeyState
   readonly #entry = new ByteWriter()
-  /** For the queue of a transaction. A parser that has met a malformed request is replaced. */
+  /** Parses a transaction's queued requests. Replaced after a malformed request. */
   #parser = new RequestParser(defaultParserLimits())
   readonly #words = new Args()
   readonly #resume: Resume = (session, args) => void this.takes(session, args)
@@ -98,14 +101,14 @@ export class InternalCommands {
     this.#keyState = new KeyState(parts.space)
   }
 
-  /** True: the request was an internal command, and has been handled. */
+  /** Handles the request and returns true if it is an internal command. */
   takes(session: Session, args: Args): boolean {
-    // No command of a client has the dash that the names of all internal commands have.
+    // Fast check for the dash of the MESH- prefix, which no client command has.
     if (!session.isProxied || args.bytes[args.starts[0]! + PREFIX.length - 1] !== DASH) return false
     return this.#run(session, args)
   }
 
-  /** Not part of `takes`, which would allocate for its closures at each forwarded request. */
+  /** Separate from `tryHandle`, which would otherwise allocate a closure context for every forwarded request. */
   #run(session: Session, args: Args): boolean {
     const refusal = session.user.isUnrestricted ? undefined : this.#refusesUser(session, args)
     if (refusal !== undefined) {
@@ -125,7 +128,7 @@ export class InternalCommands {
     return true
   }
 
-  /** For the user of an edge key, an internal command counts as the commands of clients that could do the same. */
+  /** Checks an edge key's user against the ACL for the equivalent client commands. Returns the error, if any. */
   #refusesUser(session: Session, args: Args): string | undefined {
     const { call } = this.#parts
     for (const [name, requests, first, last] of EQUIVALENTS) {
@@ -146,7 +149,10 @@ export class InternalCommands {
     return args.is(0, TRANSACTION) ? refusalOfExec(error) : error
   }
 
-  /** Why these slots cannot be served here now; undefined: they can. `parked`: the request waits for recovery, or for CLIENT PAUSE. */
+  /**
+   * Returns undefined if these slots can be served here now, `'parked'` if the request was parked (for slot recovery or
+   * CLIENT PAUSE, for example), and otherwise the error.
+   */
   obstacle(
     session: Session,
     args: Args,
@@ -171,7 +177,10 @@ export class InternalCommands {
     return undefined
   }
 
-  /** The slot rule for the transaction that `queued` has read; `slots` includes those of the `watched` keys. */
+  /**
+   * Applies the single-slot rule to the transaction loaded in `queued`, and returns the error, if any. `slots` includes
+   * those of the `watched` keys.
+   */
   refusesSlots(session: Session, slots: readonly number[], watched: () => Buffer[]): string | undefined {
     const { roles, space } = this.#parts
     if (isTogether(roles)) return undefined
@@ -184,7 +193,7 @@ export class InternalCommands {
     return crossSlot([...queued, ...bySlot.values()].slice(0, 2))
   }
 
-  /** `obstacle` for the same transaction. If it may touch keys that it does not name, it waits for all slots. */
+  /** `checkAdmission` for the transaction loaded in `queued`. If it may access undeclared keys, it waits for all slots. */
   obstacleOfExec(session: Session, args: Args, slots: readonly number[]): string | 'parked' | undefined {
     const { parking, roles } = this.#parts
     const { followsWrites, hasUnnamedKeys } = this.queued
@@ -198,14 +207,14 @@ export class InternalCommands {
     return hasScript && parking.postpones(session, args) ? 'parked' : undefined
   }
 
-  /** Has the key changed since it had this version token? `database` is a logical one. */
+  /** Whether the key has changed since it had this version token. `database` is a logical index. */
   isTouched(database: number, key: Buffer, token: string): boolean {
     const now = this.#watchToken(database, key, 0, key.length)
     // A key that was missing and still is has not changed, even if its tombstone was purged meanwhile.
     return now !== token && !(token.startsWith('none') && now === NEVER_HEARD_OF)
   }
 
-  /** As in Redis, the work of a stream's consumers aborts no transaction. */
+  /** As in Redis, consumer group activity on a watched stream does not abort a transaction. */
   #watchToken(database: number, key: Uint8Array, start: number, end: number): string {
     const { space } = this.#parts
     const token = this.#lookAt(database, key, start, end)
@@ -234,7 +243,10 @@ export class InternalCommands {
     dispatch.onWritten(session, length)
   }
 
-  /** The result may be stored on nodes that do not know the writes behind these entries: confirm those writes first. */
+  /**
+   * Replies only after pending writes have committed, because the result may be stored on nodes that do not have those
+   * writes.
+   */
   #answerConfirmed(session: Session, args: Args, isMoving: boolean): void {
     const { batches } = this.#parts
     const { connection } = session
@@ -252,13 +264,19 @@ export class InternalCommands {
     else write()
   }
 
-  /** The source key is removed once a quorum has this effect. An owner that gets it later would query for the whole value. */
+  /**
+   * Replicates without delay. The source key is removed once a quorum has this effect, so an owner that receives it
+   * later would have to fetch the whole value.
+   */
   #take(session: Session, args: Args): void {
     this.#parts.batches.hurry()
     this.#writes.take(session, args)
   }
 
-  /** False: refused or parked. For an entry of `longBytes` or more, the reply has only the version token. */
+  /**
+   * Returns false if the request was refused or parked. For entries of `longBytes` or more, only the version token is
+   * sent.
+   */
   #answerKeys(
     session: Session,
     args: Args,
@@ -280,7 +298,7 @@ export class InternalCommands {
       if (!wantsEntries)
         writer.bulkText(this.#watchToken(session.database, args.bytes, args.starts[i]!, args.ends[i]!))
       else if ((bytes += this.#writeEntry(session, args, i, longBytes)) > BROUGHT_BYTES_MAX) {
-        // The coordinator would refuse them, but only after both nodes have held them all.
+        // The coordinator would refuse this too, but only after both nodes had buffered all entries.
         writer.truncate(start)
         return refuseOrSignal(session, TOO_LARGE)
       }
@@ -315,7 +333,7 @@ export class InternalCommands {
     const parser = this.#parser
     parser.feed(args.bytes, args.starts[requestsAt]!, args.ends[requestsAt]!)
     while (parser.next(words, true) === READY) {
-      // These would run at once. No coordinator sends them, so the transaction is refused.
+      // These would run immediately instead of being queued. No coordinator sends them, so abort the transaction.
       if (words.is(0, 'EXEC') || words.is(0, 'DISCARD') || words.is(0, 'WATCH'))
         session.transaction!.hasError = true
       else dispatch.onRequest(session, words)
@@ -354,18 +372,18 @@ function watchedKeysOf(args: Args, end: number): Buffer[] {
   return keys
 }
 
-/** As Redis refuses an EXEC whose commands could be queued but cannot be run. */
+/** Formats the error as Redis does for an EXEC whose commands were queued but cannot run. */
 export function refusalOfExec(error: string): string {
   return isSignalError(error) ? error : `EXECABORT Transaction discarded because of: ${error}`
 }
 
-/** The slots of all keys of a transaction that waits for its EXEC. Refilled for each transaction. */
+/** Collects the slots of all keys in a queued transaction. One instance is reused across transactions. */
 export class QueuedKeys {
-  /** Each slot once. Where all slots are together and none is recovering, the first one stands for all. */
+  /** The distinct slots. In single-primary mode with no slot recovering, only the first is recorded. */
   readonly slots: number[] = []
   readonly #known = new Set<number>()
   #areAlike = false
-  /** The name of a request that concerns the keys of all nodes, if there is one. */
+  /** The name of a queued command that operates on the keys of all nodes, if any. */
   overAllNodes: string | undefined = undefined
   /** Some request may touch keys that are not among its arguments. */
   hasUnnamedKeys = false
@@ -415,7 +433,10 @@ export class QueuedKeys {
     slots.push(slot)
   }
 
-  /** The first key of the queue and of `next`, and the first key or pattern that may lie in another slot. */
+  /**
+   * Returns the first key among the queued requests and `next`, followed by the first key or pattern that may be in
+   * another slot.
+   */
   strayKeys(transaction: Transaction, next?: { row: CommandRow; args: Args }): Buffer[] {
     const found: Buffer[] = []
     let first = -1

@@ -1,6 +1,6 @@
 /**
- * Brief waits [Machine]: waits for the replies of several peers, but not for long. A silent peer delays one wait. After that it is
- * not waited for until one of its requests has ended.
+ * Waits for replies from several peers with a short timeout. An unresponsive peer delays only one wait, and is then
+ * skipped until one of its requests completes.
  */
 import type { Clock } from '../../scheduling/clock.ts'
 
@@ -12,12 +12,12 @@ export class BriefWaits {
     this.#after = after
   }
 
-  /** For a reply that nobody waits for any longer. */
+  /** Marks a peer as responsive after a reply that is no longer being waited for. */
   onHeard(peerId: string): void {
     this.#overdue.delete(peerId)
   }
 
-  /** Calls `done` once, perhaps within the call. Call the returned function for each peer whose request has ended. */
+  /** Calls `done` once, possibly synchronously. Call the returned function for each peer whose request has completed. */
   begin(peerIds: readonly string[], waitMs: number, done: () => void): (peerId: string) => void {
     const awaited = new Set(peerIds.filter((id) => !this.#overdue.has(id)))
     if (awaited.size === 0) done()

@@ -1,6 +1,6 @@
 /**
- * Held messages [Machine]: while replicas hold leases, a message waits until the writes before it are stable (granted-leases.ts).
- * Applications publish that a key has changed, and the subscriber reads the key at any node.
+ * While replicas hold leases, delays a pub/sub message until the preceding writes are stable (granted-leases.ts). This
+ * matters because applications publish that a key has changed, and the subscriber may then read it from any node.
  */
 import type { StableWrites } from '../../replication/ownership/context.ts'
 import type { Session, SessionConnection } from '../../session/session.ts'
@@ -8,14 +8,17 @@ import { NOTHING } from '../forwarding/merge-replies.ts'
 
 export class HeldMessages {
   readonly #leases: StableWrites
-  /** The subscribers that have got a message in this round, and the place before it. */
+  /** Subscribers that got a message in this event loop iteration, with the placeholder that holds it back. */
   #places = new Map<SessionConnection, number>()
 
   constructor(leases: StableWrites) {
     this.#leases = leases
   }
 
-  /** A message is about to be written to this subscriber. One that is being answered has published it, and its reply waits. */
+  /**
+   * Call before writing a message to a subscriber. A connection that is currently being served is the publisher, whose
+   * reply is already held.
+   */
   hold({ connection, writer }: Session): void {
     if (!this.#leases.isHolding || connection.isAnswering || this.#places.has(connection)) return
     const places = this.#places
@@ -26,7 +29,7 @@ export class HeldMessages {
     })
   }
 
-  /** The round has ended: later messages wait for later writes. */
+  /** Called at the end of each event loop iteration, so that later messages wait for later writes. */
   flush(): void {
     if (this.#places.size > 0) this.#places = new Map()
   }

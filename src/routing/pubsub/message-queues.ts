@@ -1,10 +1,10 @@
 /**
- * Message queues [Machine]: one queue to each other node, and flow control for publishers. The requests
- * of a client that publishes more than those nodes can deliver are not read until there is room. redis-server, too, reads on
- * only after it has written the messages.
+ * Per-peer pub/sub message queues, with backpressure for publishers. A client that publishes faster than the peers can
+ * deliver is paused until there is capacity. Similarly, redis-server reads further requests only after it has written
+ * the messages.
  *
- * A client that is held back has published already: so at most one message, or one transaction, of each client waits in a
- * queue. Held clients resume one after the other, as long as the free room exceeds the bytes that they published last.
+ * A client is paused after it has published, so at most one message or transaction per client waits in a queue. Paused
+ * clients are resumed in order while capacity remains, each charged with the size of its last publish.
  */
 import type { Session } from '../../session/session.ts'
 
@@ -16,12 +16,12 @@ export class MessageQueues {
   readonly #ports: MessageQueuePorts
   readonly #onSent: (frame: MessageFrame, isTaken: boolean) => void
   readonly #queues = new Map<string, MessageQueue>()
-  /** Clients that are held back, with the bytes that each has published last. */
+  /** Paused clients, with the size of each one's last publish. */
   readonly #held = new Map<Session, number>()
-  /** Other nodes that hold back their publishers until there is room here. */
+  /** Callbacks for other nodes that have paused their publishers until there is capacity here. */
   readonly #waiting: (() => void)[] = []
   #nowMs = 0
-  /** Some queue has no room: clients that publish are held back. */
+  /** Whether any queue is full, in which case publishers are paused. */
   #isFull = false
 
   /** `onSent` is called once for each frame and node. */
@@ -31,7 +31,7 @@ export class MessageQueues {
       hear: (peerId, callback) =>
         ports.hear(peerId, (hearing) => {
           callback(hearing)
-          // If the link has no room for the query, it is sent again at the next tick.
+          // A query that the link could not accept is retried on the next tick.
           if (hearing !== 'later') this.#judge()
         }),
     }
@@ -50,14 +50,14 @@ export class MessageQueues {
     this.#judge()
   }
 
-  /** The client has published so many bytes. */
+  /** Pauses the publisher if a queue is full. */
   onPublished(session: Session, bytes: number): void {
     if (!this.#isFull || this.#held.has(session)) return
     this.#held.set(session, bytes)
     session.connection.hold()
   }
 
-  /** The client's message travels to this node as a request, and counts like one that was sent there. */
+  /** Counts a message that is forwarded as a request against the peer's window, like a relayed one. */
   onForwarded(session: Session, bytes: number, peerId: string): void {
     const queue = this.#laneOf(peerId)
     queue.count(bytes)
@@ -108,13 +108,19 @@ export class MessageQueues {
   }
 }
 
-/** `heard`: the node has delivered everything sent before. `later`: the query was not sent. */
+/**
+ * `heard`: the peer has delivered everything sent earlier. `later`: the query was not sent. `gone`: the peer is
+ * unreachable.
+ */
 export type Hearing = 'heard' | 'later' | 'gone'
 
 export interface MessageQueuePorts {
-  /** The bytes are used during the call only. False: there is no link, or the link has not taken them. */
+  /** The bytes are used only during the call. Returns false if there is no link or it did not accept them. */
   send(peerId: string, frame: MessageFrame): boolean
-  /** Has the node delivered everything that was sent to it before? `callback` is called once, and not within the call. */
+  /**
+   * Requests an acknowledgment that the peer has delivered everything sent so far. `callback` is called once, never
+   * synchronously.
+   */
   hear(peerId: string, callback: (hearing: Hearing) => void): void
 }
 
@@ -123,7 +129,7 @@ interface MessageQueueLimits {
   windowBytes: number
   /** Bytes that may wait for one node; messages beyond that are lost. */
   queueBytes: number
-  /** Publishers do not wait for a node that has delivered nothing for longer, though there were messages. */
+  /** Publishers stop waiting for a peer that has delivered none of its outstanding messages for this long. */
   timeoutMs: number
 }
 
@@ -133,7 +139,7 @@ export interface MessageCounts {
   readonly shardCount: number
 }
 
-/** Messages that leave together, the same for all nodes. */
+/** A batch of messages. The same frame is sent to all peers. */
 export class MessageFrame implements MessageCounts {
   readonly count: number
   readonly length: number
@@ -159,15 +165,12 @@ export class MessageFrame implements MessageCounts {
 const MARK_BYTES = 256 * 1024
 
 /**
- * Messages on their way to one other node. The link holds only as many as the node can soon deliver to its subscribers. The rest
- * waits here, and so do the publishers.
+ * Outgoing messages for one peer. At most `windowBytes` of undelivered messages are in flight on the link. Further
+ * messages are queued here, and their publishers are paused.
  *
- *   offer -> link, up to `windowBytes` that the node has not delivered yet -> delivered -> the next
- *         -> queue, when there are more
- *
- * After every `MARK_BYTES` the node is asked whether it has delivered them. If it does not reply for `timeoutMs`, or its
- * link has ended, no publisher waits for it until it replies again: its messages go to the link at once, and what the link
- * does not take is lost.
+ * A delivery acknowledgment is requested every `ACK_INTERVAL_BYTES`. If the peer does not reply within `timeoutMs` or
+ * its link closes, publishers stop waiting for it until it replies again: its messages go straight to the link, and any
+ * that the link does not accept are dropped.
  */
 class MessageQueue {
   readonly peerId: string
@@ -178,7 +181,7 @@ class MessageQueue {
   readonly #queue: MessageFrame[] = []
   /** Bytes sent, and not known to be delivered. */
   #unheardBytes = 0
-  /** The part of them that the node was not asked about yet. */
+  /** The part of `#unackedBytes` for which no acknowledgment has been requested yet. */
   #unmarkedBytes = 0
   #marks = 0
   #isMute = false
@@ -199,7 +202,7 @@ class MessageQueue {
     this.#onSent = onSent
   }
 
-  /** Bytes that may be published before clients have to wait. If everything was delivered, this is the size of the queue. */
+  /** Bytes that may be published before clients are paused. If everything has been delivered, this is the queue limit. */
   get roomBytes(): number {
     if (this.#isMute || this.#unheardBytes === 0) return this.#limits.queueBytes
     return this.#limits.windowBytes - this.#unheardBytes
@@ -221,7 +224,7 @@ class MessageQueue {
     this.#pump()
   }
 
-  /** The node is down or has left the mesh. */
+  /** Drops the queued messages when the peer is down or has left the mesh. */
   drop(): void {
     for (const frame of this.#queue.splice(0)) this.#onSent(frame, false)
   }
@@ -246,7 +249,7 @@ class MessageQueue {
     if (isTaken) this.count(frame.length)
   }
 
-  /** So many more bytes are on their way to the node. */
+  /** Accounts for additional bytes in flight to the peer. */
   count(bytes: number): void {
     if (this.#unheardBytes === 0) this.#heardMs = this.#nowMs
     this.#unheardBytes += bytes
@@ -254,12 +257,12 @@ class MessageQueue {
     this.#mark()
   }
 
-  /** A client waits: ask the node what it has delivered, however little was sent since. */
+  /** Requests an acknowledgment however little has been sent, because a client is waiting. */
   hurry(): void {
     if (this.#marks === 0) this.#mark(1)
   }
 
-  /** A mute node is asked at once, so that its return is noticed. */
+  /** An unresponsive peer is queried immediately, so that its recovery is detected. */
   #mark(bytesMin = this.#isMute && this.#marks === 0 ? 1 : MARK_BYTES): void {
     if (this.#unmarkedBytes < bytesMin) return
     const bytes = this.#unmarkedBytes

@@ -1,12 +1,12 @@
 /**
- * Pub/sub relay [Machine]: messages for subscribers at other nodes. All messages of one round of the event loop leave in one
- * frame to each linked node. That node delivers them to its own subscribers and relays nothing, so a message arrives once.
- * Frames keep their order, and so do the messages of a publisher.
+ * Relays pub/sub messages to subscribers on other nodes. All messages from one event loop iteration are sent in one
+ * frame to each linked node. That node delivers them to its own subscribers without relaying them further, so there are
+ * no duplicates. Frames stay in order, and so do each publisher's messages.
  *
- *   frame    u32 messages of shard channels | { [u32 mark] | u32 | channel | u32 | message }*
+ *   frame    u32 shard message count | { [u32 tag] | u32 | channel | u32 | message }*
  *
- * A mark stands in front of a message of a shard channel, a keyspace event, and a line for monitors. A message arrives at most
- * once: if a node does not reply and has no room, its messages are counted as dropped. For the other nodes, publishers wait
+ * A tag precedes shard channel messages, keyspace events and MONITOR lines. Delivery is at most once: messages for an
+ * unresponsive node with a full link are counted as dropped. Responsive nodes apply backpressure to publishers
  * (message-queues.ts).
  */
 
@@ -27,16 +27,16 @@ export interface RelayPorts extends MessageQueuePorts {
   wake(): void
 }
 
-/** If one round has more bytes than this, they leave in several frames. */
+/** Frame size limit. Messages from one event loop iteration that exceed it are split across several frames. */
 export const FRAME_BYTES = 256 * 1024
 const LENGTHS_BYTES = 8
-/** No channel is as long as one of these. */
+/** Tags. No channel is this long, so they cannot be mistaken for a length. */
 const [SHARD, EVENT, LINE] = [0xfffffffd, 0xfffffffe, 0xffffffff]
 
 type Listeners = Pick<NodeState, 'channels' | 'monitors'>
 
 export class PubsubRelay implements MessageRelay {
-  /** Messages, once for each node they were sent to, came from, or could not be sent to. */
+  /** Message counts. A message counts once for each peer. */
   readonly counters = { sent: 0, shardSent: 0, received: 0, shardReceived: 0, dropped: 0 }
   readonly queues: MessageQueues
   readonly #node: Listeners
@@ -85,12 +85,12 @@ export class PubsubRelay implements MessageRelay {
     this.queues.onTick(nowMs, this.#ports.peers())
   }
 
-  /** Called before forwarded requests leave: monitors see a script before its commands. */
+  /** Called before forwarded requests are sent, so that monitors see a script before its commands. */
   flushLines(): void {
     if (this.#lines.count > 0) this.#send(this.#lines)
   }
 
-  /** Called at the end of each round. */
+  /** Called at the end of each event loop iteration. */
   flush(): void {
     this.flushLines()
     if (this.#messages.count > 0) this.#send(this.#messages)
@@ -127,7 +127,7 @@ export class PubsubRelay implements MessageRelay {
     }
   }
 
-  /** Makes room for a message of about this length. */
+  /** Returns the writer for a message of roughly this size, first sending the current frame if it would overflow. */
   #add(outbox: Outbox, bytes: number): ByteWriter {
     if (outbox.count > 0 && outbox.out.length + bytes > FRAME_BYTES) this.#send(outbox)
     if (outbox.count++ > 0) return outbox.out
@@ -163,14 +163,14 @@ class Outbox {
   shardCount = 0
 }
 
-/** Reads the head of a frame of so many messages. */
+/** Reads the header of a frame with `count` messages. */
 export function countsOf(count: number, input: ByteReader): MessageCounts {
   return { count, shardCount: Math.min(count, input.u32()) }
 }
 
 type MessageKind = 'message' | 'shard' | 'event' | 'line'
 
-/** The frame with only the messages that `keeps` wants. */
+/** Returns a copy of the frame with only the messages that match `predicate`. */
 export function filterMessages(
   frame: Buffer,
   keeps: (kind: MessageKind, channel: string) => boolean,

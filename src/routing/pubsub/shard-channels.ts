@@ -1,7 +1,7 @@
 /**
- * Shard channels [Rule]: where a client may subscribe and publish to them. Clients subscribe at the node they are connected
- * to, whichever node owns the channel's slot: messages reach subscribers at every node. Only clients that want redirections
- * are sent to the slot's primary, as by Redis.
+ * Routing rules for shard channels. Clients subscribe on the node they are connected to, regardless of which node owns
+ * the channel's slot, because messages reach subscribers on every node. Only when redirects are enabled are clients
+ * sent to the slot's primary, as in Redis.
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -14,7 +14,7 @@ import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RouterSettings } from '../forwarding/router-settings.ts'
 import { isOneSlot, isTogether } from '../forwarding/slot-rule.ts'
 
-/** Does the command begin or end a subscription? It affects only its own client, and its channels are no keys. */
+/** Whether the command starts or ends a subscription. It affects only its own client, and its channels are not keys. */
 export function isSubscribing(row: RoutedRow): boolean {
   return (row.flags & PUBSUB) !== 0 && row.fullName.endsWith('subscribe')
 }
@@ -25,8 +25,8 @@ export function isMessage({ flags }: RoutedRow): boolean {
 }
 
 /**
- * For clients that get redirections. `keys`: the channels. Returns the error, or undefined. SUNSUBSCRIBE is always
- * allowed.
+ * Returns the error or redirect, if any, for a client that follows redirects. `keys` holds the channels. SUNSUBSCRIBE
+ * is always allowed.
  */
 export function refusesShardChannels(
   row: RoutedRow,

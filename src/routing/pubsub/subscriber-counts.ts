@@ -1,12 +1,13 @@
 /**
- * Subscriber counts [Machine]: every node tells every linked node how many of its clients have subscribed to each name, and how many
- * are monitors. So PUBLISH and PUBSUB count the whole mesh without asking, and keyspace events and the lines of MONITOR leave a
- * node only while somebody listens.
+ * Sends each node's subscriber count per channel or pattern, and its monitor count, to every linked node. PUBLISH and
+ * PUBSUB can then report mesh-wide counts without a query, and keyspace events and MONITOR lines are relayed only while
+ * there are listeners.
  *
- *   frame   { u32 length | key | u32 count }*       a key is a letter for its kind, and the name
+ *   frame   { u32 length | key | u32 count }*       a key is a one-letter kind followed by the name
  *
- * A frame has the present counts of the keys that have changed. Counts end with their link. After a new link or a lost frame,
- * all counts are sent again. Edge nodes have no links to each other: one data node adds the counts of the others to its own.
+ * A frame carries the current counts of the keys that changed. A peer's counts are discarded when its link closes.
+ * After a new link or a lost frame, all counts are resent. Edge nodes have no links to each other, so each picks one
+ * data node that adds the other edge nodes' counts to its own.
  */
 import type { PeerPort } from '../../replication/peer-port.ts'
 import type { Clock } from '../../scheduling/clock.ts'
@@ -23,9 +24,9 @@ export interface SubscriberCountsParts {
   readonly node: NodeState
   readonly peers: PeerPort
   readonly handlers: Verbs
-  /** Its timers must run during a long script too. */
+  /** These timers must also fire during a long-running script. */
   readonly after: Clock['after']
-  /** At an edge node: the data node that passes its messages on to other edge nodes. */
+  /** On an edge node, returns the data node that relays its messages to other edge nodes. */
   relayId(): string | undefined
   wake(): void
 }
@@ -33,24 +34,24 @@ export interface SubscriberCountsParts {
 class LinkedNode {
   readonly id: string
   readonly isEdge: boolean
-  /** What it has reported, by key. */
+  /** The counts that the peer has reported, by key. */
   readonly counts = new Map<string, number>()
-  /** Some of that did not fit. */
+  /** Some reported counts were dropped because of the memory limit. */
   isPartial = false
-  /** An edge node that wants the counts of the other edge nodes from this node. */
+  /** The peer is an edge node that gets the other edge nodes' counts from this node. */
   wantsEdges = false
-  /** The keys whose counts it has not been sent yet. */
+  /** Keys whose current counts have not been sent to the peer yet. */
   readonly changed = new Set<string>()
   /** The next frame replaces all earlier ones. */
   startsOver = true
-  /** The next frame asks it to start over. */
+  /** The next frame requests a full resync from the peer. */
   isUnknown = true
-  /** What the last frame said: this edge node wants the counts of the other edge nodes from it. */
+  /** Whether the last frame designated the peer as this edge node's relay. */
   isRelay = false
   /** A frame was lost: nothing is sent before the next tick. */
   hasFailed = false
   openFrames = 0
-  /** Called when it has all that has changed so far, or never will. */
+  /** Called once the peer has received all changes so far, or sending has failed. */
   waiting: ((peerId: string) => void)[] = []
 
   constructor(id: string, isEdge: boolean) {
@@ -61,17 +62,17 @@ class LinkedNode {
 
 const KINDS: Readonly<Record<string, Kind>> = { c: 'channel', p: 'pattern', s: 'shard' }
 const MONITORS = 'm'
-/** The memory of a count besides its name. */
+/** Memory overhead per count, excluding its name. */
 const COUNT_BYTES = 128
 const OPEN_FRAMES_MAX = 16
-/** How long SUBSCRIBE waits for a silent node. */
+/** How long SUBSCRIBE waits for an unresponsive node. */
 const WAIT_MS = 500
 /** A shorter deadline would let these frames open the circuit breaker for the requests of clients. */
 const DEADLINE_MS = 5000
 
 export class SubscriberCounts {
   readonly limits = { bytesMax: 256 * 2 ** 20 }
-  /** The memory of the counts of all other nodes, and how many did not fit. */
+  /** Memory used by all peers' counts, and the number of counts dropped because of the limit. */
   bytes = 0
   refusedCount = 0
   readonly #parts: SubscriberCountsParts
@@ -80,7 +81,7 @@ export class SubscriberCounts {
   /** The sums of the counts of the linked edge nodes. */
   readonly #atEdges = new Map<string, number>()
   readonly #frame = new ByteWriter()
-  /** The replies of this round that wait. */
+  /** Replies held back in this event loop iteration. */
   #held: (readonly [Session, place: number])[] = []
   #isDue = false
 
@@ -113,7 +114,10 @@ export class SubscriberCounts {
     this.#release(peer, peer.waiting.splice(0))
   }
 
-  /** What a client does after this reply, at any data node, reaches and counts its subscriptions. */
+  /**
+   * Holds the reply until the data nodes have the new counts, so that later commands on any of them see the
+   * subscription.
+   */
   awaitCounts(session: Session, start: number): void {
     this.#held.push([session, session.connection.reserveReply(start)])
     this.#wake()
@@ -128,7 +132,10 @@ export class SubscriberCounts {
     }
   }
 
-  /** Called at the end of each round, before the forwarded requests leave: they may be meant to reach these subscribers. */
+  /**
+   * Called at the end of each event loop iteration, before forwarded requests are sent, since those may publish to
+   * these subscribers.
+   */
   flush(): void {
     if (!this.#isDue) return
     this.#isDue = false
@@ -223,7 +230,7 @@ export class SubscriberCounts {
     return peer.wantsEdges ? own + (this.#atEdges.get(key) ?? 0) - (peer.counts.get(key) ?? 0) : own
   }
 
-  /** False: the frame is malformed. The counts before the defect are taken. */
+  /** Applies a frame. Returns false if it is malformed, in which case the counts before the error are still applied. */
   #take(peer: LinkedNode, [startsOver, wantsAll, isRelay]: readonly boolean[], body: Buffer): boolean {
     const wantsEdges = peer.isEdge && isRelay === true
     const isChanged = wantsEdges !== peer.wantsEdges

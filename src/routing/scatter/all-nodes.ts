@@ -1,7 +1,6 @@
 /**
- * All nodes [Machine]: reads over the keys of the whole mesh: DBSIZE, KEYS, RANDOMKEY and SCAN. Each primary replies for its
- * own slots, once they are all recovered; until then the request waits. So a count during a failover is late rather than
- * wrong.
+ * Implements the mesh-wide reads DBSIZE, KEYS, RANDOMKEY and SCAN. Each primary replies for its own slots once they are
+ * all recovered, so a count during a failover is late rather than wrong.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
@@ -44,7 +43,7 @@ export class AllNodes {
     this.#parts = parts
   }
 
-  /** True: run it here, over the slots served here. */
+  /** Returns true if the command should run locally, over the slots that this node serves. */
   route(session: Session, row: CommandRow, args: Args): boolean {
     const { gather } = row
     const cursor = gather === 'cursor' ? readCursor(args.bytes, args.starts[1]!, args.ends[1]!) : -1
@@ -102,7 +101,7 @@ export class AllNodes {
     const { database, protocol } = session
     const request = { database, protocol, clientFlags: clientFlagsOf(session) }
     new RandomKey(this.#parts, request, (reply) => place.fill(reply))
-    // It takes two rounds, and a later request would run between them.
+    // Pause the client, or a later request could run between the two round trips.
     place.hold()
   }
 
@@ -127,8 +126,8 @@ interface RoundRequest {
 type RoundDone = (nodes: readonly Primary[], replies: readonly Buffer[]) => void
 
 /**
- * Sends the same read to every primary, once. If one of them does not reply or has lost its slots, the other replies no longer
- * cover all keys. Then the round is over, and a new one begins with the current primaries.
+ * Sends the same read to every primary. If one does not reply or has lost its slots, the other replies no longer cover
+ * all keys, so the fan-out restarts with the current primaries.
  */
 class NodeRound implements SubRequestTaker {
   readonly #parts: AllNodesParts
@@ -181,8 +180,9 @@ interface RandomKeyRequest {
 }
 
 /**
- * RANDOMKEY over all nodes. Each node reports its number of keys. One node is drawn, weighted by these counts, and returns a
- * random key: so each key of the mesh has the same chance. If the node's keys have expired meanwhile, another node is drawn.
+ * Implements RANDOMKEY across all nodes. Each node reports its key count. One node is picked at random, weighted by
+ * those counts, and returns a random key, so every key is equally likely. If its keys have expired in the meantime,
+ * another node is picked.
  */
 class RandomKey implements SubRequestTaker {
   readonly #parts: AllNodesParts
@@ -237,7 +237,7 @@ class RandomKey implements SubRequestTaker {
     )
   }
 
-  /** There are no keys, or their nodes cannot be reached. */
+  /** The reply when there are no keys or their nodes are unreachable. */
   #nothing(tries: Tries): Buffer {
     if (tries.count > 0) return UNREACHABLE
     return this.#request.protocol === 3 ? NIL_3 : NIL_2
@@ -250,8 +250,8 @@ interface Primary {
 }
 
 /**
- * All nodes that are the primary of some slot, each with one of its slots. The list is rebuilt only when the roles have changed.
- * Requests over all slots also ask here whether every slot is served.
+ * Lists the nodes that are the primary of at least one slot, each with one of its slots. The list is cached until the
+ * roles change.
  */
 export class Primaries {
   readonly #roles: SlotRoles

@@ -1,15 +1,17 @@
 /**
- * Flush and swap [Machine]: FLUSHDB, FLUSHALL and SWAPDB, which concern every node and every copy.
+ * Implements FLUSHDB, FLUSHALL and SWAPDB, which affect every node and every copy.
  *
- *   flush   1. every node waits until its earlier writes are confirmed; from now on, writes that an owner refuses because it
- *              has flushed already count as confirmed
- *           2. every node empties its copy, and replies with the version up to which everything is gone
- *           3. the highest of these versions is sent to all nodes, so that no older entry comes back from any node
- *   swap    the primary of slot 0 decides the new order of the databases and gives it a version; the highest version wins
+ * A flush has three phases:
+ * 1. Drain: every node waits until its earlier writes are committed. From then on, a write that an owner refuses
+ *    because it has already flushed counts as acknowledged.
+ * 2. Every node clears its copy and replies with the version up to which everything is deleted.
+ * 3. The highest of these versions is sent to all nodes, so that no node can resurrect an older entry.
  *
- * Both messages state the result, not an action, so receiving one twice does no harm. The client waits until every reachable
- * node has done its part, and gets OK if these are enough owners of every slot. Nodes that were unreachable learn of flushes
- * during slot recovery, and of the order of the databases when their link is up.
+ * For a swap, the primary of slot 0 decides the new database order and assigns it a version. The highest version wins.
+ *
+ * The versioned messages describe a state rather than an action, so they are idempotent. The client waits until every
+ * reachable node has finished, and gets OK if those include enough owners of every slot. Unreachable nodes catch up on
+ * flushes during slot recovery, and on the database order when their link comes up.
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -42,13 +44,13 @@ const DEADLINE_MS = 4000
 const EXPECTED_MS = 2000
 /** An edge node gives up a flush that it could not send in this time: it may have been frozen for hours. */
 const LATE_MS = DEADLINE_MS + 1000
-/** A node that was busy for longer than a permit lasts is asked again. */
+/** A node that was busy until its permit expired is sent the flush again. */
 const FLUSH_ATTEMPTS_MAX = 3
 const DECIDING_SLOT = 0
 const OPEN =
   'TIMEOUT the request was run but not acknowledged by enough owners in time: its outcome is unknown'
 
-/** Asks one peer; `callback` gets the version of its reply, or 0. */
+/** Sends a request to one peer. `callback` gets the version from its reply, or 0. */
 type Send = (peerId: string, callback: (version: number) => void) => void
 
 export class FlushAndSwap {
@@ -91,7 +93,10 @@ export class FlushAndSwap {
     if (this.order.version > 0) this.#sendOrder(peerId, () => {})
   }
 
-  /** A node that is alone runs SWAPDB without the router. Its standbys and later members need that order too. */
+  /**
+   * A standalone node runs SWAPDB without the router. This propagates the resulting order to standbys and later
+   * members.
+   */
   onTick(): void {
     if (!this.order.adoptOwn(this.#parts.clock.wallMs)) return
     for (const peerId of this.#parts.reachablePeers()) this.#sendOrder(peerId, () => {})
@@ -101,7 +106,7 @@ export class FlushAndSwap {
     this.#waiting.delete(session)
   }
 
-  /** True: the arguments are invalid, and the command itself replies with the error. */
+  /** Returns true if the arguments are invalid, so that the command handler writes the error. */
   flush(session: Session, row: CommandRow, args: Args): boolean {
     if (!isFlushMode(args)) return true
     if (this.#parts.isEdge) return this.#flushElsewhere(session, args)
@@ -116,10 +121,10 @@ export class FlushAndSwap {
       () => {},
       () => {
         if (busyError !== undefined) return this.#reply(session, busyError)
-        // The edge node that has forwarded this flush may have given it up during the drain.
+        // The edge node that forwarded this flush may have abandoned it during the drain.
         if (writePermitOf(session)?.isValidAt(this.#parts.clock.monotonicMs()) === false)
           return this.#reply(session, FENCED)
-        // Read the database map only now: before its reply, each peer has sent its order of the databases, if that is newer.
+        // Read the database map only now, because a peer with a newer database order has sent it ahead of its reply.
         const database = row.name === 'flushall' ? ALL_DATABASES : space.databaseMap[logical]!
         this.#empty(session, database, peers)
       },
@@ -149,12 +154,13 @@ export class FlushAndSwap {
     return false
   }
 
-  /** A data node runs the flush of an edge node, which could freeze between the steps. */
+  /** An edge node could freeze between the phases, so it delegates the flush to a data node. */
   #flushElsewhere(session: Session, args: Args): false {
     const { clock, roles } = this.#parts
     const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
     const place = new ReplyPlaceholder(session)
-    // A suspended machine shows only on the wall clock, and a wall clock that was set back hides a freeze.
+    // Check both clocks: a machine suspend shows only on the wall clock, and setting the wall clock back would hide a
+    // freeze.
     const [lateWallMs, lateMs] = [clock.wallMs() + LATE_MS, clock.monotonicMs() + LATE_MS]
     place.hold()
     const send = (): void => {
@@ -172,7 +178,10 @@ export class FlushAndSwap {
     return false
   }
 
-  /** Blocks the session; undefined: too few owners can be reached, and the request was refused. */
+  /**
+   * Blocks the session and returns the reachable peers. If too few owners are reachable, refuses the request and
+   * returns undefined.
+   */
   #begin(session: Session): readonly string[] | undefined {
     const { roles, selfId } = this.#parts
     const peers = this.#parts.reachablePeers()
@@ -228,7 +237,7 @@ export class FlushAndSwap {
     session.connection.markDirty()
   }
 
-  /** Version 0: empties the database at a new version of this node. Returns the version up to which everything in it is gone. */
+  /** Flushes up to `version`, or up to a new local version if it is 0. Returns the resulting flush version. */
   #flushHere(database: number, version: number): number {
     const { batches, node, replica, space } = this.#parts
     const nowMs = this.#parts.clock.wallMs()
@@ -261,7 +270,7 @@ export class FlushAndSwap {
     barrier.seal()
   }
 
-  /** `onBusy`: the node runs a long script. */
+  /** `onBusy` is called if the node is busy with a long-running script. */
   #sendDrain(id: string, callback: (version: number) => void, onBusy?: (error: string) => void): void {
     if (id === this.#parts.selfId) return this.#drainHere(() => callback(0))
     this.#parts.peers.request(id, verbs.drain, [], NOTHING, DEADLINE_MS, (outcome) => {
@@ -311,7 +320,8 @@ export class FlushAndSwap {
     item.taker = { fillReply: (_place, reply) => place.fill(reply) }
     item.origin = null
     this.#parts.forwards.forwardRaw(decider, raw, item)
-    // The request waits at the other node. Requests behind it in its frame would be overtaken by the next frame.
+    // End the frame here. The request blocks on the other node, so the next frame would overtake anything behind it in
+    // this one.
     this.#parts.forwards.flush()
   }
 }
@@ -343,7 +353,7 @@ function needed(total: number, level: Level): number {
   return level === 'one' ? Math.min(1, total) : Math.floor(total / 2) + 1
 }
 
-/** `took` is called for each version above 0; `done` comes last, also if there are no peers. */
+/** Calls `onVersion` for each nonzero version, then `done`, even if there are no peers. */
 function requestAll(
   peerIds: readonly string[],
   send: Send,
@@ -366,13 +376,13 @@ function indexAt(args: Args, i: number): number {
 }
 
 /**
- * Which logical database is which physical one, for the whole mesh. SWAPDB makes a new order with a higher version. A node that
- * receives a higher version applies it by swaps, so that watches and blocked clients notice, as on a standalone node.
+ * The mesh-wide mapping from logical to physical databases. SWAPDB creates a new order with a higher version. A node
+ * applies a newer order as a series of swaps, so that watches and blocked clients are notified as on a standalone node.
  */
 class DatabaseOrder {
-  /** 0: the initial order. */
+  /** 0 for the initial order. */
   version = 0
-  /** The order of that version. */
+  /** The order as of `version`. */
   readonly #known = Uint8Array.from({ length: DATABASE_COUNT }, (_, physical) => physical)
   readonly #onChanged: () => void
   readonly #node: NodeState
@@ -392,7 +402,7 @@ class DatabaseOrder {
     this.#onChanged()
   }
 
-  /** Gives a new version to an order that the keyspace has got without this class. False: it has none. */
+  /** Assigns a new version if the keyspace's order was changed outside this class. Returns whether it was. */
   adoptOwn(wallMs: () => number): boolean {
     const { databaseMap, hlc } = this.#node.space
     if (Buffer.compare(this.#known, databaseMap) === 0) return false
@@ -402,7 +412,7 @@ class DatabaseOrder {
     return true
   }
 
-  /** Applies the order if it is newer; false: these bytes are no order. */
+  /** Applies the order if it is newer. Returns false if it is not a valid permutation. */
   offer(order: Uint8Array, version: number): boolean {
     const isOrder = order.length === DATABASE_COUNT && new Set(order).size === DATABASE_COUNT
     if (!isOrder || order.some((physical) => physical >= DATABASE_COUNT)) return false
@@ -417,7 +427,10 @@ class DatabaseOrder {
     return true
   }
 
-  /** The keyspace has its order from the disk. An order without a version is one that this node has made alone. */
+  /**
+   * Called after the keyspace has loaded its order from disk. An unversioned order dates from when this node was
+   * standalone.
+   */
   restore(version: number): void {
     this.version = version
     if (version > 0) this.#known.set(this.#node.space.databaseMap)
@@ -428,7 +441,7 @@ class DatabaseOrder {
     this.version = 0
   }
 
-  /** For an edge node, which may outlive its mesh: applies also an older order. */
+  /** Applies the order regardless of version. Used by edge nodes, which may outlive their mesh. */
   follow(order: Uint8Array): void {
     this.offer(order, this.version + 1)
   }

@@ -1,12 +1,12 @@
 /**
- * Gather and run [Machine]: reads over keys of several nodes that cannot be split (SINTER, ZUNION, LCS and others). The
- * complete entries are fetched from their primaries, and the command runs in the scratch store.
+ * Implements cross-node reads that cannot be split (SINTER, ZUNION, LCS and others). The complete entries are fetched
+ * from their primaries, and the command runs in the scratch store.
  *
- * Each entry is as its primary had it when it was read; together they are no snapshot of one moment. The values have to fit
- * into one frame.
+ * Each entry reflects its primary's state when it was read, so together they are not a point-in-time snapshot. The
+ * values must fit in one frame.
  *
- * Values may name further keys (SORT BY weight_* GET name_*). The named keys are read off the fetched values, and their
- * values are fetched too. Patterns with the hash tag of the sorted key need none of this: all keys are then on one node.
+ * Values may reference further keys (SORT BY weight_* GET name_*), which are fetched in a second round trip. Patterns
+ * that share the sorted key's hash tag need none of this, because all keys are then on one node.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
@@ -60,14 +60,14 @@ export function gatherAndRun(
   if (fetch.isWaiting) place.hold()
 }
 
-/** Fetches all entries that the command reads: those of the keys in the question, and of the keys that their values name. */
+/** Fetches all entries that the command reads: the keys in `query`, and any keys that their values reference. */
 export function bringAll(
   parts: GatherParts,
   question: Question,
   work: Omit<ScratchWork, 'entries'>,
   brought: (error: Buffer | undefined, entries: readonly Buffer[]) => void,
 ): SplitRequest {
-  // The scratch store works when replies arrive, where an exception would end the node.
+  // The scratch store runs inside reply callbacks, where an uncaught exception would crash the node.
   const guarded =
     (step: (entries: readonly Buffer[]) => void): Answers =>
     (error, entries) => {

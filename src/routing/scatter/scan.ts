@@ -1,11 +1,11 @@
 /**
- * Scan [Machine]: one call of SCAN in a mesh. The cursor names the slot that the scan has reached, so the call goes to that
- * slot's primary. The primary scans on through its own slots, and returns the cursor of the next slot.
+ * Implements one SCAN call in a mesh. The cursor encodes the slot that the scan has reached, so the call goes to that
+ * slot's primary. The primary continues through its consecutive slots and returns the cursor of the next one.
  *
- *   cursor = slot * 2^17 + top of hash;   0 -> [slots of a] -> cursor into b's -> [slots of b] -> ... -> 0
+ *   cursor = slot * 2^17 + top hash bits;   0 -> [a's slots] -> cursor into b's -> [b's slots] -> ... -> 0
  *
- * The scan is the same at whichever node the client asks, and visits every slot once. Slot ranges without keys are passed
- * within one call, up to a limit, to save the client empty replies.
+ * The scan behaves the same on every node and visits each slot once. Empty slot ranges are skipped within one call, up
+ * to a limit, so the client sees fewer empty replies.
  */
 import type { Args } from '../../../resp/index.ts'
 import { slotOfCursor } from '../../commands/keys/walk-keys.ts'
@@ -14,7 +14,7 @@ import { elementsOf, isError } from '../forwarding/merge-replies.ts'
 import { UNREACHABLE } from '../forwarding/refusals.ts'
 import type { SubRequestParts, SubRequestTaker } from '../forwarding/sub-request-sender.ts'
 
-/** Slot ranges passed in one call. */
+/** Maximum number of slot ranges visited in one call. */
 const STRETCHES_MAX = 256
 
 export interface ScanRequest {

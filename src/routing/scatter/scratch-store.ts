@@ -1,7 +1,6 @@
 /**
- * Scratch store [Machine]: a store beside the node's own, in which a command runs over entries fetched from several nodes.
- * It is emptied after each command. What the command has made under one key can be read as an entry, with its keyspace
- * events.
+ * A temporary keyspace in which a command runs over entries fetched from several nodes. It is cleared after each
+ * command. Until then, each key's resulting entry and keyspace events can be read back.
  */
 import type { Args } from '../../../resp/index.ts'
 import { Call, NOTIFY_KEY_MISS } from '../../commands/call.ts'
@@ -27,12 +26,12 @@ const NAMES_BYTES_MAX = 32 * 2 ** 20
 export interface ScratchWork {
   readonly row: CommandRow
   readonly args: Args
-  /** Encoded as between owners; empty for a key that does not exist. */
+  /** Entries in replication format. Empty for a key that does not exist. */
   readonly entries: readonly Buffer[]
   /** The logical database. */
   readonly database: number
   readonly protocol: 2 | 3
-  /** The client has the reply limit of the HTTP port. */
+  /** Whether the HTTP reply limit applies. */
   readonly isHttp?: boolean
 }
 
@@ -91,7 +90,7 @@ export class ScratchStore {
     this.#keyState = new KeyState(this.#space)
   }
 
-  /** The reply, or an error if an entry is broken. Keys that the command has written stay until `clear`. */
+  /** Runs the command and returns its reply, or an error if an entry is malformed. Written keys remain until `clear`. */
   run({ args, database, entries, isHttp = false, protocol, row }: ScratchWork): Buffer {
     const space = this.#space
     const call = this.#call
@@ -120,7 +119,7 @@ export class ScratchStore {
     return reply
   }
 
-  /** The keys that these values name, each once. The command reads them beside the entries. Undefined: too many. */
+  /** Returns the distinct keys that the values reference (SORT BY and GET), or undefined if there are too many. */
   keysNamedBy({ args, database, entries, row }: ScratchWork): Buffer[] | undefined {
     const call = this.#call
     const names = new Set<string>()
@@ -147,7 +146,7 @@ export class ScratchStore {
     return this.#keyState.token
   }
 
-  /** The key's entry after the command; empty: the key does not exist. */
+  /** Returns the key's entry after the command, or an empty buffer if the key does not exist. */
   entryOf({ database, key }: ScratchKey): Buffer {
     const space = this.#space
     const ref = space.peek(space.databaseMap[database]!, key, 0, key.length)

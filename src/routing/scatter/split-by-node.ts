@@ -1,6 +1,5 @@
 /**
- * Split by node [Rule]: a client's request over keys of several nodes that can be split by node (MGET, MSET, DEL and
- * others), and the one reply made of the replies to its parts.
+ * Splits a multi-key request (MGET, MSET, DEL and others) by node, and merges the replies into one.
  */
 import type { Args } from '../../../resp/index.ts'
 import { WRITE } from '../../commands/command.ts'

@@ -1,15 +1,15 @@
 /**
- * Transactions [Machine]: MULTI, WATCH and EXEC in a mesh. The queue is kept at the client's node. EXEC runs as one command
- * on the primary of all its keys:
+ * Implements MULTI, WATCH and EXEC in a mesh. Commands are queued on the coordinator. EXEC runs as a single command on
+ * the primary of all its keys:
  *
- *   this node          -> EXEC runs here, as on a standalone node
- *   another node       -> the whole queue is forwarded as one request; its reply is EXEC's
- *   several slots      -> -CROSSSLOT, already when the request is queued, unless all slots lie together (slot-rule.ts)
+ *   this node       -> EXEC runs locally, as on a standalone node
+ *   another node    -> the whole queue is forwarded as one request, whose reply is the EXEC reply
+ *   several slots   -> -CROSSSLOT at queue time, except in single-primary mode (slot-rule.ts)
  *
- * For a watched key with another primary, WATCH asks that primary for the key's version. EXEC sends the version along, and
- * the node that runs EXEC compares it. Of the session commands, only those whose rows allow it run at another node
- * (Command.travels). Subscriptions and administration stay at the client's node: they run there when the primary has run the rest,
- * and their replies are put in their places.
+ * If a watched key has another primary, WATCH fetches the key's version from it. The version is sent with EXEC and
+ * compared by the node that runs it. Session commands are forwarded only if their definition allows it. Subscription
+ * and admin commands run on the coordinator after the primary has run the rest, and their replies are inserted at the
+ * right positions.
  */
 
 import { type Args, replyEnd } from '../../../resp/index.ts'
@@ -55,7 +55,7 @@ export class Transactions {
     this.#parts = parts
   }
 
-  /** Why a request cannot join the transaction, or undefined. */
+  /** Returns an error if the request cannot be queued in the transaction. */
   refusesQueued(session: Session, row: CommandRow, args: Args): string | undefined {
     const { call, keys, queued, roles, settings } = this.#parts
     if (session.isProxied || isSubscribing(row)) return undefined
@@ -75,7 +75,7 @@ export class Transactions {
       : undefined
   }
 
-  /** True: EXEC runs here and now. */
+  /** Returns true if EXEC should run locally now. */
   routeExec(session: Session, args: Args): boolean {
     const { groups, remote, node, queued, roles, selfId } = this.#parts
     const { transaction } = session
@@ -108,7 +108,7 @@ export class Transactions {
     return !isTouched || this.#abort(session)
   }
 
-  /** True: all keys can be watched on this node. */
+  /** Returns true if all keys can be watched locally. */
   routeWatch(session: Session, row: CommandRow, args: Args): boolean {
     const { keys, node, roles } = this.#parts
     if (session.transaction !== null || session.isProxied) return true
@@ -163,8 +163,8 @@ export class Transactions {
 }
 
 /**
- * One WATCH of keys, some of which have another primary. Those primaries are asked for the keys' versions. The client gets OK,
- * and may go on, when all have replied. Keys of this node are watched as usual, at the end.
+ * Handles a WATCH that includes keys with other primaries by fetching their versions. The client gets OK and resumes
+ * once all primaries have replied. Local keys are watched as usual at that point.
  */
 function watchRemote(parts: TransactionsParts, session: Session, args: Args): void {
   const place = new ReplyPlaceholder(session)
@@ -190,15 +190,16 @@ function watchRemote(parts: TransactionsParts, session: Session, args: Args): vo
   })
 }
 
-/** Libraries mostly show only the error of EXEC, so that one names the keys too. */
+/** Saves the error so that EXEC can repeat it, because most libraries surface only the EXEC error. */
 function remembered(transaction: Transaction, refusal: string): string {
   transaction.refusal ??= refusal
   return refusal
 }
 
 /**
- * One EXEC on its way to the primary of all its keys, as one request with the queue and the versions of the watched keys. If the
- * slots have moved, the request follows the first one. That node refuses it if the mesh has spread meanwhile.
+ * An EXEC forwarded to the primary of its keys, as one request with the queued commands and the versions of the watched
+ * keys. If the slots move, the request follows the first slot. Its primary refuses a cross-slot transaction if the mesh
+ * has since become sharded.
  */
 class ForwardedTransaction implements SubRequestTaker {
   readonly #parts: SubRequestParts
@@ -219,7 +220,7 @@ class ForwardedTransaction implements SubRequestTaker {
     this.#session = session
     this.#place = new ReplyPlaceholder(session)
     this.#kept = needsSession ? transaction : null
-    // The client's next request must find the session as the transaction leaves it.
+    // The client's next request must see the session changes that the transaction makes.
     if (needsSession) this.#place.hold()
     this.#request = {
       raw: wrapped(session.user, rawOf(parts.writer, session, transaction)),
@@ -238,7 +239,10 @@ class ForwardedTransaction implements SubRequestTaker {
     this.#place.fill(hasRun && this.#kept !== null ? this.#complete(this.#kept, reply) : reply)
   }
 
-  /** Runs the requests that have stayed, and follows each SELECT that has succeeded. `reply`: that of the primary. */
+  /**
+   * Runs the requests that were not forwarded, applies each successful SELECT, and merges the results with the
+   * primary's `reply`.
+   */
   #complete(transaction: Transaction, reply: Buffer): Buffer {
     const theirs = splitArray(reply)
     if (theirs?.length !== transaction.rows.filter((row) => (row as CommandRow).travels).length)
@@ -252,7 +256,7 @@ class ForwardedTransaction implements SubRequestTaker {
       if (row.name === 'select' && !isError(theirs[next]!))
         this.#session.database = readInteger(args.bytes, args.starts[1]!, args.ends[1]!)
       if (row.travels) pieces.push(theirs[next++]!)
-      // The subscription of a client that has left would never end.
+      // A subscription for a disconnected client would never be cleaned up.
       else if (!isSubscribing(row) || this.#parts.node.clients.get(this.#session.id) === this.#session)
         pieces.push(this.#parts.dispatch.runQueued(this.#session, row, args))
     }
@@ -267,7 +271,7 @@ class ForwardedTransaction implements SubRequestTaker {
   }
 }
 
-/** The elements; undefined: the reply is malformed. */
+/** Returns the elements of an array reply, or undefined if it is malformed. */
 function splitArray(reply: Buffer): Buffer[] | undefined {
   const elements: Buffer[] = []
   let { at } = elementsOf(reply)
@@ -283,7 +287,7 @@ function mayWrite(transaction: Transaction): boolean {
   transaction.rewind()
   for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
     const row = queued.row as CommandRow
-    // A message arrives at most once.
+    // Treat a publish as a write, so that retries cannot deliver it twice.
     if (row.mayWrite(queued.args) || isMessage(row)) return true
   }
   return false

@@ -1,16 +1,17 @@
 /**
- * Draft [Rule]: a small collection that arrives whole is packed outside the store, and then gets a cell of its final size. Element by
- * element, it would move to a larger cell several times. Imports, hand-offs and the loading of a disk make millions of them.
+ * A staging buffer (the draft) for small collections that arrive whole. They are packed here and then copied into a
+ * cell of the final size, which avoids the repeated reallocation of adding elements one by one. Imports, handoffs and
+ * loading from disk create millions of such collections.
  */
 import { copyBytes, withView } from '../../../resp/index.ts'
 import type { ByteReader } from '../byte-writer.ts'
 import type { Keyspace } from '../keyspace.ts'
 import { packedFind, packedPut, packedSize } from './packed.ts'
 
-/** A longer collection is built element by element. */
+/** Collections that do not fit are built element by element. */
 export const draft: Buffer = withView(Buffer.allocUnsafeSlow(4096))
 
-/** Creates the entry of a key that has none, with the first `length` bytes of the draft as its value. */
+/** Creates an entry whose value is the first `length` bytes of the draft. The key must not exist. */
 export function createFromDraft(
   space: Keyspace,
   database: number,
@@ -26,8 +27,8 @@ export function createFromDraft(
 }
 
 /**
- * Packs `count` members (`stride` 1) or fields with their values (2), and returns the length of the draft.
- * 0: they stay unread, because one is longer than `bytesMax`, a name comes twice, or the draft is too short.
+ * Packs `count` members (`stride` 1) or field-value pairs (`stride` 2) and returns the packed length. Returns 0 without
+ * consuming input if an element exceeds `bytesMax`, a name is duplicated, or the draft is too small.
  */
 export function draftElements(input: ByteReader, count: number, stride: number, bytesMax: number): number {
   const { bytes, position } = input

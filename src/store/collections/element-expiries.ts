@@ -1,10 +1,10 @@
 /**
- * Element expiries [Machine]: finds the elements of a table whose time has come. The score of an element is its expiry; 0: never.
+ * Finds the expired elements of a table. An element's score holds its expiry time, or 0 for none.
  *
- * WHY NOT A SORTED TREE. Most writes move an expiry further away, and a tree would have to find and move the element each time.
- * Here the table is divided by hash into ranges of about a dozen elements, as the keyspace is into slots. Each range has a bound:
- * none of its elements ends earlier. A later expiry, or a removal, leaves the bound true, and so costs nothing. When a bound has
- * passed, the range is read, and gets its exact bound again.
+ * A sorted tree would be wasteful: most writes postpone an expiry, and a tree would have to find and move the element
+ * each time. Instead, the table is divided by hash into ranges of about a dozen elements, as the keyspace is into
+ * slots. Each range has a lower bound on its expiry times. Postponing an expiry or removing an element leaves the bound
+ * valid, so it costs nothing. Once a bound has passed, the range is scanned and its exact bound is recomputed.
  */
 import type { ElementTable, NameLookup } from './element-table.ts'
 
@@ -13,19 +13,25 @@ const RANGE_ELEMENTS_MAX = 16
 const OBJECT_BYTES = 256
 
 const walked: number[] = []
-/** No element ends up to the time 0, so this stays empty. */
+/** Used with `untilMs` 0, when nothing can have expired, so it stays empty. */
 const NONE: number[] = []
 
 export class ElementExpiries {
-  /** Of the elements that have an expiry. */
+  /** Number of elements with an expiry. */
   count = 0
-  /** None of them ends later. */
+  /** Upper bound on all expiry times. */
   latestMs = 0
   readonly #table: ElementTable
   readonly #names: NameLookup
-  /** A binary tree: node n is the lesser of the nodes 2n and 2n + 1, and the second half has the ranges. */
+  /**
+   * An implicit min-tree: node n is the minimum of nodes 2n and 2n + 1. The second half of the array holds the ranges'
+   * bounds.
+   */
   #bounds = Float64Array.of(NEVER, NEVER)
-  /** So many ranges still have the bound of the range that was divided. Else they would all be due at one moment. */
+  /**
+   * Number of ranges that still have the bound inherited from a split. They are refreshed gradually so that they do not
+   * all come due together.
+   */
   #inheritedCount = 0
 
   constructor(table: ElementTable, names: NameLookup) {
@@ -37,7 +43,7 @@ export class ElementExpiries {
     return OBJECT_BYTES + this.#bounds.byteLength
   }
 
-  /** No element ends earlier. */
+  /** Lower bound on all expiry times. */
   get earliestMs(): number {
     return this.#bounds[1]!
   }
@@ -60,8 +66,8 @@ export class ElementExpiries {
   }
 
   /**
-   * Reads the range with the earliest bound, and returns its new bound. The elements that end up to `untilMs` are appended to
-   * `ended`, and the caller must remove them.
+   * Scans the range with the earliest bound and returns its new bound. Elements that expire by `untilMs` are appended
+   * to `expired`, and the caller must remove them.
    */
   readEarliest(untilMs = 0, ended = NONE): number {
     const bounds = this.#bounds
@@ -70,7 +76,7 @@ export class ElementExpiries {
     return this.#read(node - bounds.length / 2, untilMs, ended)
   }
 
-  /** The walk may go on into the next range. That only makes the bound lower than it must be. */
+  /** The walk may run into the next range, which only makes the bound lower than necessary. */
   #read(range: number, untilMs: number, ended: number[]): number {
     const bounds = this.#bounds
     const width = 2 ** 33 / bounds.length
@@ -90,7 +96,7 @@ export class ElementExpiries {
     return boundMs
   }
 
-  /** Keeps the number of ranges in step with the table, by a small step for each write. */
+  /** Incrementally adapts the number of ranges to the table size, one step per write. */
   #fit(): void {
     const old = this.#bounds
     const { count } = this.#table

@@ -1,11 +1,11 @@
 /**
- * Element table [Machine]: the off-heap dictionary inside large hashes, sets and sorted sets. Elements are cells in the
- * node's arena, found through one table of the node's hash index:
+ * The off-heap dictionary behind large hashes, sets and sorted sets. Elements are cells in the node's arena, indexed by
+ * one table in the node's hash index:
  *
  *   f64 score | u32 name length | u32 value length | name bytes | value bytes
  *
- * Elements longer than a cell keep name and value in a buffer of their own. Walks go by hash (stable scan cursors). The
- * arena of the index accounts for the table's index regions.
+ * Elements too large for a cell store their name and value out of line. Iteration is in hash order, which keeps scan
+ * cursors stable. The table's index regions are accounted for by the index's arena.
  */
 import { copyBytes } from '../../../resp/index.ts'
 import type { HashIndex } from '../index/hash-index.ts'
@@ -18,7 +18,7 @@ const VACATED_AT_ONCE = 64
 /** A cell up to this size is kept even if a new value needs little of it. */
 const ROOMY_CELL_BYTES = 128
 
-/** Hashes and compares the names of elements, which may have been prepared in advance (look-ahead.ts). */
+/** Hashes and compares element names, using precomputed results where available (look-ahead.ts). */
 export interface NameLookup {
   isInCell(ref: number, headBytes: number, name: Uint8Array, start: number, end: number): boolean
   hashOfName(name: Uint8Array, start: number, end: number): number
@@ -116,7 +116,7 @@ export class ElementTable {
   nameLength(ref: number): number {
     return this.#words(ref)[this.#word(ref) + 2]!
   }
-  /** The value lies in the same buffer as the name. */
+  /** The value is in the same buffer as the name. */
   valueStart(ref: number): number {
     return this.nameStart(ref) + this.nameLength(ref)
   }
@@ -136,7 +136,7 @@ export class ElementTable {
     return this.#index.sample(this.table, random)
   }
 
-  /** Frees all elements, or `countMax`; true if none is left. The table must not be used afterwards. */
+  /** Frees up to `countMax` elements and returns true if none are left. The table must not be used afterward. */
   release(countMax = Number.POSITIVE_INFINITY): boolean {
     this.#index.drain(this.table, countMax, (ref) => this.#free(ref))
     if (this.count > 0) return false
@@ -144,7 +144,7 @@ export class ElementTable {
     return true
   }
 
-  /** See LargeValue.vacate; places are hashes. Not for elements with other references, as in sorted sets. */
+  /** See LargeValue.vacate. Cursors are hashes. Not for elements that are also referenced elsewhere, as in sorted sets. */
   vacate(fromHash: number): number {
     const refs: number[] = []
     const next = this.#index.walk(this.table, fromHash, VACATED_AT_ONCE, refs)
@@ -152,7 +152,7 @@ export class ElementTable {
     return next
   }
 
-  /** Moves the element if its page is set aside; returns its ref from now on. */
+  /** Moves the element if its page is being evacuated, and returns its current ref. */
   vacated(ref: number): number {
     if (!this.#arena.isLeaving(ref)) return ref
     const start = this.nameStart(ref)

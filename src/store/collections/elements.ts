@@ -1,12 +1,12 @@
 /**
- * Elements [Rule]: what hashes and sets have in common. Their elements are found by name (field or member) and lie in one of
- * three forms:
+ * Operations shared by hashes and sets. Elements are looked up by name (field or member) and stored in one of three
+ * encodings:
  *
- *   integers   a sorted run in the entry's cell, only for sets (integer-set.ts)
- *   packed     a run in the entry's cell (packed.ts): names, in hashes each with its value behind it
- *   table      an element table (element-table.ts); it never becomes small again
+ *   integers   a sorted array in the entry's cell, for sets only (integer-set.ts)
+ *   packed     a packed list in the entry's cell (packed.ts); in hashes, each name is followed by its value
+ *   table      an element table (element-table.ts), which is never converted back
  *
- * hash.ts and set.ts add elements, and choose the form.
+ * hash.ts and set.ts add elements and choose the encoding.
  */
 import { FLAG_INTEGERS, TYPE_HASH } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
@@ -52,7 +52,7 @@ export function hasNoElements(space: Keyspace, ref: number): boolean {
   return space.entries.valueLength(ref) <= (holdsIntegers(space, ref) ? 1 : 0)
 }
 
-/** Removes an element; 0 if it was not there. The collection may be empty afterwards. */
+/** Removes an element and returns the entry's ref, or 0 if the element was not found. The collection may be left empty. */
 export function removeElement(
   space: Keyspace,
   ref: number,
@@ -111,7 +111,7 @@ export function visitElement(space: Keyspace, ref: number, element: number, visi
   visit(table.nameBuffer(element), start, middle, middle, middle + table.valueLength(element))
 }
 
-/** Visits the elements with these numbers (ascending) of a small collection. */
+/** Visits the elements of a small collection at the given ascending indexes. */
 export function eachElementAt(
   space: Keyspace,
   ref: number,

@@ -1,5 +1,5 @@
 /**
- * Encoding limits [Data]: the size up to which a collection is packed in one run of bytes, like Redis' listpacks.
+ * The size limits up to which a collection uses a compact encoding, like Redis listpacks.
  */
 
 /** The limits at which Redis changes the encoding; set by CONFIG, read by the value types. */
@@ -11,7 +11,7 @@ export interface EncodingLimits {
   sortedSetListpackValueBytes: number
   /** Positive: entries per node; -1..-5: 4, 8, 16, 32, 64 KiB per node. */
   listListpackSize: number
-  /** The size of a stream node; 0: no limit. */
+  /** Size limits for a stream node. 0 means unlimited. */
   streamNodeBytes: number
   streamNodeEntries: number
   sparseHyperLogLogBytes: number

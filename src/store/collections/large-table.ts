@@ -1,6 +1,6 @@
 /**
- * Large table [Machine]: the representation of large hashes and sets, an element table that belongs to an entry. Set
- * algebra also collects its results in one before they have an entry. The score of a field is its expiry (hashes/field-expiry.ts).
+ * The representation of large hashes and sets: an element table owned by an entry. Set operations also use one to
+ * collect results before they have an entry. A hash field's score holds its expiry (hashes/field-expiry.ts).
  */
 import type { Keyspace } from '../keyspace.ts'
 import { ElementExpiries } from './element-expiries.ts'
@@ -33,12 +33,12 @@ export class LargeTable implements LargeValue {
     return this.table.cellBytes
   }
 
-  /** No element ends earlier; 0: none has an expiry. */
+  /** Lower bound on the elements' expiry times, or 0 if none has an expiry. */
   get firstExpiryMs(): number {
     return this.expiries?.earliestMs ?? 0
   }
 
-  /** 0: the element never ends. */
+  /** An `expiryMs` of 0 removes the expiry. */
   setExpiry(element: number, expiryMs: number): void {
     if (this.expiries === null && expiryMs === 0) return
     this.expiries ??= new ElementExpiries(this.table, this.#names)
@@ -60,7 +60,7 @@ export class LargeTable implements LargeValue {
   }
 }
 
-/** Of an entry whose storage is OBJECT. */
+/** The entry's storage must be OBJECT. */
 export function largeTableOf(space: Keyspace, ref: number): LargeTable {
   return space.entries.objectOf(ref) as LargeTable
 }

@@ -1,4 +1,6 @@
-/** Large value [Data]: the interface of collections too large for a cell, for entries, MEMORY USAGE and lazy free. */
+/**
+ * The interface of collections too large for a cell, used by entries, MEMORY USAGE and lazy free.
+ */
 import type { ElementTable } from './element-table.ts'
 
 export interface LargeValue {
@@ -8,13 +10,13 @@ export interface LargeValue {
   readonly elements: ElementTable | null
   /** Bytes of its cells in the arena, which accounts for them itself (MEMORY USAGE adds both). */
   readonly arenaBytes: number
-  /** Of hashes: when the first field ends; 0: never. */
+  /** For hashes, a lower bound on the first field expiry, or 0 if there is none. */
   readonly firstExpiryMs?: number
   /** Frees every cell and table, or about `countMax` cells; true if none is left. */
   release(countMax?: number): boolean
   /**
-   * Moves cells out of pages set aside: checks some cells from `place` on (0: from the beginning) and returns the place
-   * to continue from, 0 at the end.
+   * Moves a batch of cells out of pages being evacuated, starting at `cursor` (initially 0). Returns the next cursor,
+   * or 0 when done.
    */
   vacate(place: number): number
 }

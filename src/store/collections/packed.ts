@@ -1,16 +1,16 @@
 /**
- * Packed list [Rule]: small collections as one run of bytes inside their entry's cell.
+ * The packed encoding, which stores a small collection as contiguous bytes inside its entry's cell.
  *
  *   element = length u8 | bytes            length 0..253
- *           = 254 | length u32 LE | bytes  longer ones
+ *           = 254 | length u32 LE | bytes  longer elements
  *
- * Functions read (buffer, start, length) and write in place; the caller makes room (`space.resizeValue`). A position is
- * an offset from the start of the packed bytes; -1 means "not there". Elements have no trailing lengths: packed values
- * are a few kilobytes at most, so a walk from the front costs less than the extra bytes.
+ * Functions take (buffer, start, length) and write in place; the caller allocates the space (`space.resizeValue`). A
+ * position is an offset from the start of the packed bytes, and -1 means not found. Elements have no trailing length:
+ * packed values are a few kilobytes at most, so scanning from the front costs less than the extra bytes.
  */
 import { copyBytes, moveBytes } from '../../../resp/index.ts'
 
-/** First byte of an element whose length takes four bytes more. */
+/** Marker byte for an element whose length follows as a u32. */
 export const LONG = 254
 
 /** Bytes that an element of `length` bytes takes, header included. */
@@ -91,7 +91,7 @@ export function packedFind(
   return -1
 }
 
-/** Writes one element at absolute offset `at`; returns the offset after it. The caller has made room. */
+/** Writes one element at absolute offset `at` and returns the offset after it. The caller must have allocated the space. */
 export function packedPut(
   buffer: Uint8Array,
   at: number,

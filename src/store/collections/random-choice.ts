@@ -1,9 +1,9 @@
 /**
- * Random choice [Rule]: the elements that SPOP, SRANDMEMBER, HRANDFIELD and ZRANDMEMBER select. The caller passes a
- * generator of random 32-bit numbers, so one seed gives one selection.
+ * Random selection for SPOP, SRANDMEMBER, HRANDFIELD and ZRANDMEMBER. The caller supplies the 32-bit random generator,
+ * so results are deterministic for a given seed.
  *
- * Few elements out of many are drawn until they differ; many out of few are shuffled to the front. Either way the work is
- * in proportion to the number wanted or to the number of elements, never more.
+ * A small sample uses rejection sampling, and a large one uses a partial shuffle. Either way, the work is linear in the
+ * sample size or the collection size.
  */
 import type { ElementTable } from './element-table.ts'
 
@@ -19,7 +19,7 @@ export function indexFrom(random32: number, count: number): number {
   return Math.floor(((random32 >>> 0) / 2 ** 32) * count)
 }
 
-/** `wanted` (<= count) different indexes of 0..count-1, ascending. */
+/** Returns `wanted` (<= count) distinct indexes in 0..count-1, in ascending order. */
 export function chooseIndexes(random: Random32, count: number, wanted: number): number[] {
   const chosen = new Set<number>()
   // Floyd's sampling: each round adds one index, and every subset is equally likely.
@@ -30,7 +30,7 @@ export function chooseIndexes(random: Random32, count: number, wanted: number): 
   return [...chosen].sort((a, b) => a - b)
 }
 
-/** Refs of `wanted` (<= count) different elements, in no particular order. */
+/** Returns the refs of `wanted` (<= count) distinct elements, in no particular order. */
 export function chooseElements(random: Random32, table: ElementTable, wanted: number): number[] {
   const count = table.count
   if (wanted * 3 <= count) {

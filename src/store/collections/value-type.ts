@@ -1,17 +1,17 @@
 /**
- * Value type [Table]: the operations that every type of value implements, so that COPY, effects, repair, OBJECT and the
- * conversions work for all types alike. The main file of each type (list.ts, hash.ts ...) ends with its row.
+ * The operations that every value type implements, so that COPY, effects, repair, OBJECT and conversions can treat all
+ * types alike. Each type's main file (list.ts, hash.ts ...) ends with its implementation.
  */
 import type { ByteReader, ByteWriter } from '../byte-writer.ts'
 import type { Keyspace } from '../keyspace.ts'
 
 export interface ValueType {
   readonly type: number
-  /** Writes the value so that `read` makes an equal one, whatever its encoding on either node. */
+  /** Serializes the value so that `read` produces an equal one, regardless of the encoding on either node. */
   write(space: Keyspace, ref: number, out: ByteWriter): void
   /**
-   * Creates the entry of a key that has none from the output of `write`. Returns 0 (and creates nothing) if the bytes are
-   * not a value of this type. Does not call `changed`.
+   * Creates an entry from the output of `write`. The key must not exist. Returns 0 and creates nothing if the bytes are
+   * not a valid value of this type. Does not call `changed`.
    */
   read(
     space: Keyspace,

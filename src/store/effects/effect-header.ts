@@ -1,6 +1,5 @@
 /**
- * Effect header [Data + rule]: the fixed part of an effect (effect-log.ts) as fields and as bytes. Only this file knows
- * the offsets.
+ * Encodes and decodes the fixed-size header of an effect (effect-log.ts). The offsets are private to this file.
  *
  *   u8 verb | u8 database | u32 argument count | f64 base | u32 base term | f64 version | u32 term
  */
@@ -20,12 +19,12 @@ const BASE_TERM_AT = 14
 const VERSION_AT = 18
 const TERM_AT = 26
 
-/** Number of the argument that is the key: the first word of a request is the command's name. */
+/** Returns the index of the key argument. In a RUN effect, argument 0 is the command name. */
 export function keyArgumentOf(verb: number): number {
   return verb === EFFECT_RUN ? 1 : 0
 }
 
-/** The argument count of the effect whose header lies at `at`. */
+/** Reads the argument count from the header at offset `at`. */
 export function argumentCountAt(view: DataView, at: number): number {
   return view.getUint32(at + COUNT_AT, true)
 }
@@ -34,13 +33,13 @@ export class EffectHeader {
   verb = 0
   database = 0
   argumentCount = 0
-  /** The version that the effect builds on; both 0: none. */
+  /** The version and term that the effect is based on. Both are 0 if there is none. */
   base = 0
   baseTerm = 0
   version = 0
   term = 0
 
-  /** The caller ensures that EFFECT_HEADER_BYTES lie at `at`. */
+  /** The caller must ensure that EFFECT_HEADER_BYTES are available at `at`. */
   read(view: DataView, at: number): void {
     this.verb = view.getUint8(at)
     this.database = view.getUint8(at + 1)

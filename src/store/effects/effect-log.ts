@@ -1,18 +1,18 @@
 /**
- * Effect log [Machine]: what a command did, in the form that replicas apply: one effect per key touched, each with the
- * version it builds on and the version it makes. Encoded straight into one growing buffer.
+ * Records a command's changes in the form that replicas apply: one effect per modified key, each with its base version
+ * and its new version. Effects are encoded directly into a growable buffer.
  *
  *   header (effect-header.ts) | { u32 length | bytes }*
  *
- *   RUN     a request that is deterministic given the base version; arguments = its words
- *   PUT     the whole entry (key, value as entry-codec writes it, expiry inside); builds on nothing
- *   REMOVE  the key is removed; with a time (f64) as second argument: the key expired then and was not removed
- *   EXPIRE  the key's absolute expiry (f64, 0 = never)
- *   TAKE    the key takes the value of another key with the same owners, or a copy of it (Origin)
- *   EDIT    changes of a stream (key, edits as stream-edits.ts writes them)
+ *   RUN     a request that is deterministic given the base version; the arguments are its argv
+ *   PUT     the whole entry (key, then value and expiry in entry-codec format); needs no base version
+ *   REMOVE  deletes the key; an optional second argument (f64) means that it expired at that time instead
+ *   EXPIRE  sets the key's absolute expiry (f64, 0 = never)
+ *   TAKE    moves or copies the value of another key with the same owners (Origin)
+ *   EDIT    changes to a stream (key, then edits in stream-edits.ts format)
  *
- * While the log is off (no replicas, no disk) every call returns at once. With a route, each effect goes to the
- * writer of its key's slot.
+ * While the log is off (no replicas and no disk), nothing is recorded. If a route is set, each effect goes to the
+ * writer for its key's slot.
  */
 import { type Args, copyBytes } from '../../../resp/index.ts'
 import { ByteWriter } from '../byte-writer.ts'
@@ -41,7 +41,10 @@ export interface EffectRoute {
   haveSameOwners(slot: number, other: number): boolean
 }
 
-/** The key that a value comes from, in its former state. f64 version | u32 term | u8 database | u8 1 = it stays there */
+/**
+ * The source key of a TAKE, in its prior state. Encoded as f64 version | u32 term | u8 database | u8 (1 = copy, 0 =
+ * move).
+ */
 export interface Origin {
   readonly database: number
   readonly key: Uint8Array
@@ -58,11 +61,11 @@ export class EffectLog {
   out = new ByteWriter()
   /** Effects recorded since start. For commands of kind `self`, shows whether the handler recorded any. */
   count = 0
-  /** Is told of each command with several effects: they have the versions after `versionBefore`. */
+  /** Called for each command with several effects. Their versions are those after `versionBefore`. */
   onSeveral: ((versionBefore: number) => void) | null = null
   readonly #space: Keyspace
   readonly #head = new EffectHeader()
-  /** `recordedBytes` less the length of `out`. */
+  /** `recordedBytes` minus the length of `out`. */
   #recordedOffset = 0
 
   constructor(space: Keyspace) {
@@ -87,7 +90,10 @@ export class EffectLog {
     for (let i = 0; i < args.count; i++) this.out.sized(args.bytes, args.starts[i]!, args.ends[i]!)
   }
 
-  /** The same with an absolute time in milliseconds at argument `timeAt`, and the word that says so at `wordAt`. */
+  /**
+   * Like `self`, but replaces argument `timeAt` with an absolute time in milliseconds, and argument `keywordAt` with
+   * the matching keyword.
+   */
   selfAt(database: number, args: Args, wordAt: number, word: string, timeAt: number, timeMs: number): void {
     if (!this.isOn) return
     this.#aim(args.bytes, args.starts[1]!, args.ends[1]!)
@@ -95,7 +101,7 @@ export class EffectLog {
     const { out } = this
     for (let i = 0; i < args.count; i++) {
       if (i === timeAt) out.sizedInteger(timeMs)
-      // An option that is given twice must have the same word in both places.
+      // If the option is repeated, every occurrence must be rewritten.
       else if (
         i === wordAt ||
         (i > 1 && i < wordAt && args.equals(i, args.bytes, args.starts[wordAt]!, args.ends[wordAt]!))
@@ -105,7 +111,10 @@ export class EffectLog {
     }
   }
 
-  /** Records another request on the key at argument `key`: `SREM key member`, `LPOP key`. Words are latin1 text or bytes. */
+  /**
+   * Records a different request on the key at argument `key`, such as `SREM key member` or `LPOP key`. Arguments are
+   * latin1 text or bytes.
+   */
   run(database: number, name: string, args: Args, key: number, ...words: (string | Uint8Array)[]): void {
     if (!this.isOn) return
     const { bytes, ends, starts } = args
@@ -132,8 +141,8 @@ export class EffectLog {
   }
 
   /**
-   * The entry took or copied the value of another key. Owners that hold that key need no value. Call after `changed`, and
-   * before recording any effect on the other key.
+   * Records that the entry's value was moved or copied from another key, so owners of that key need not be sent the
+   * value. Call after `changed`, and before recording any effect on the source key.
    */
   take(ref: number, origin: Origin): void {
     if (!this.isOn) return
@@ -141,7 +150,7 @@ export class EffectLog {
     const { database, end, key, start, stays, term, version } = origin
     ahead.place(key, start, end)
     const isShared = this.route === null || this.route.haveSameOwners(newSlot, ahead.slot)
-    // Short values are sent: owners that lack the other key then need not query for the value.
+    // Send small values in full, so that owners missing the source key do not have to fetch them.
     if (!isShared || entries.bytesOf(ref) < SENT_BYTES_MAX) return this.put(ref)
     if (this.route !== null) this.#use(this.route.writerFor(newSlot))
     this.#headerAndKey(EFFECT_TAKE, ref, 3)
@@ -263,10 +272,9 @@ const PLAIN_META = 0xffff | (15 << META_DATABASE_SHIFT)
 export const STRING_HEAD_BYTES = 14
 
 /**
- * Writes the PUT effect of a plain string (inline, without flags) directly from the arena. Most effects, and most
- * entries that move between nodes, are of this kind. For any other entry it writes nothing and returns false; entry-codec.ts then
- * writes the effect. The caller provides the versions in the header. `head` holds base, version and their terms. False if the
- * entry is no plain string.
+ * Fast path that writes the PUT effect of a plain string (inline, without flags) directly from the arena. Most effects,
+ * and most entries transferred between nodes, are of this kind. `head` must hold the base and new versions and their
+ * terms. For any other entry, this writes nothing and returns false, and the caller falls back to entry-codec.ts.
  */
 export function writePlainPut(arena: Arena, ref: number, head: EffectHeader, out: ByteWriter): boolean {
   const segment = ref >>> SEGMENT_SHIFT

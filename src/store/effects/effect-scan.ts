@@ -1,6 +1,6 @@
 /**
- * Effect scan [Machine]: finds the keys of the next effects of a frame, and the argument after each, before any of them
- * is applied, so that their memory can be prefetched together (look-ahead.ts). The scan ends at malformed bytes.
+ * Scans ahead in a frame for the key and following argument of upcoming effects, so that their memory can be prefetched
+ * together before any is applied (look-ahead.ts). The scan stops at malformed input.
  */
 import type { Buffer } from 'node:buffer'
 import type { ByteReader } from '../byte-writer.ts'
@@ -21,7 +21,7 @@ export class EffectScan implements ExpectedRequests {
   /** The scan has covered the effects that begin before this offset. */
   until = 0
 
-  /** Scans the effects from the position of the reader on, which must be the start of one. */
+  /** Scans from the reader's position, which must be the start of an effect. */
   scan({ bytes, end, position, view }: ByteReader): void {
     this.bytes = bytes
     this.count = 0

@@ -1,6 +1,6 @@
 /**
- * Access word [Rule]: the 24 bits per entry that eviction reads, with the two meanings of Redis: a clock in seconds
- * (LRU), or the minute of the last decay (16 bits) and a logarithmic counter (8 bits, LFU).
+ * The 24-bit access word that eviction uses to rank entries. As in Redis, it holds either a clock in seconds (LRU), or
+ * the minute of the last decay (16 bits) and a logarithmic counter (8 bits) for LFU.
  */
 const LRU_CLOCK_MAX = 0xffffff
 const LFU_INITIAL = 5
@@ -17,7 +17,7 @@ function minutesOf(nowMs: number): number {
   return Math.floor(nowMs / 60_000) & 0xffff
 }
 
-/** The counter less its decay since the last access: one step per `decayMinutes`. */
+/** Returns the LFU counter, decremented once for every `decayMinutes` since the last access. */
 export function lfuCounter(access: number, nowMs: number, decayMinutes: number): number {
   const counter = access & 0xff
   if (decayMinutes === 0) return counter
@@ -30,7 +30,10 @@ export function lfuWord(counter: number, nowMs: number): number {
   return (minutesOf(nowMs) << 8) | counter
 }
 
-/** The access word after one more access; `access` -1 = a new entry. `random` is 32 uniform bits (Morris counter). */
+/**
+ * Returns the access word after one more access (Morris counter). `access` is -1 for a new entry; `random` is 32
+ * uniform bits.
+ */
 export function lfuTouched(
   access: number,
   nowMs: number,

@@ -1,9 +1,10 @@
 /**
- * Eviction [Machine]: keeps used bytes under maxmemory by removing the entries that the policy ranks last. As in Redis, a
- * few random entries are sampled each time and the best candidates are kept in a small pool across samplings. An eviction
- * is replicated as a delete, so repair cannot bring the key back. In a mesh only the primary of a slot evicts its keys;
- * otherwise the owners of a slot would keep different keys. So the node samples among all keys that it holds, and asks
- * the primary to evict where that is another node (`elsewhere`).
+ * Keeps memory usage under maxmemory by evicting entries according to the policy. As in Redis, each round samples a few
+ * random entries and keeps the best candidates in a small pool across rounds.
+ *
+ * An eviction is replicated as a delete, so repair cannot resurrect the key. In a mesh, only a slot's primary evicts
+ * its keys; otherwise the owners would diverge. A node therefore samples all keys it holds and, if another node is the
+ * slot's primary, asks that node to evict (`remote`).
  */
 import type { EffectLog } from '../effects/effect-log.ts'
 import { hashOf, SLOT_COUNT } from '../index/hash-slot.ts'
@@ -13,19 +14,19 @@ import { idleSeconds, lfuCounter, lfuTouched, lruClock } from './access.ts'
 const EVICTIONS_PER_CALL_MAX = 64
 const SAMPLING_ROUNDS_MAX = 8
 const VOLATILE_TRIES = 16
-/** How far copies of other primaries' keys may take a node above maxmemory. */
+/** Hard limit, as a multiple of maxmemory, up to which a node accepts replicated keys from other primaries. */
 export const CEILING_SHARE = 1.25
-/** Above this share a write evicts own keys at once and does not wait for other primaries. */
+/** Above this multiple of maxmemory, a write evicts local keys immediately instead of waiting for other primaries. */
 const URGENT_SHARE = 1.1
-/** After so many draws of slots whose primaries have nothing to evict, assume that no other primary has. */
+/** After sampling this many slots whose primaries cannot evict, fall back to local eviction. */
 const DRAWS_MAX = 16
-/** Evictions per request of another owner: clients wait meanwhile. The owner asks again. */
+/** Caps the work per remote eviction request, which blocks clients. The requester retries if it needs more. */
 const EVICTIONS_PER_REQUEST_MAX = 128
-/** Evictions for each effect that another owner had no room for. */
+/** Evictions per effect that a replica rejected for lack of memory. */
 const RELIEF_EVICTIONS = 2
-/** Pause after finding nothing to evict. */
+/** Backoff after finding nothing to evict. */
 const EMPTY_MS = 100
-/** Entries read at a time in search of one with an expiry. */
+/** Batch size when scanning for an entry with an expiry. */
 const VOLATILE_WALK_COUNT = 256
 
 export interface EvictionSettings {
@@ -52,7 +53,7 @@ export class Eviction {
     lfuLogFactor: 10,
     lfuDecayMinutes: 1,
   }
-  /** Null: this node may evict every key it holds. */
+  /** Null if this node may evict every key it holds. */
   elsewhere: EvictionElsewhere | null = null
   readonly #space: Keyspace
   readonly #effects: EffectLog
@@ -60,16 +61,16 @@ export class Eviction {
   readonly #pool = new EvictionPool()
   readonly #allSlots: SlotDraw
   readonly #volatileSlots: SlotDraw
-  /** Draws among all keys on this node, whichever node is their primary. */
+  /** Samples all keys on this node, regardless of their primary. */
   readonly #heldSlots: SlotDraw
   readonly #walked: number[] = []
-  /** 1 for each slot whose primary is this node; null: every slot. */
+  /** Returns a mask of the slots this node is primary for, or null for all slots. */
   readonly #servedSlots: () => Uint8Array | null
-  /** 1 for each slot of the owner that asked for room; null: no such limit. */
+  /** Restricts eviction to the slots of the requesting owner. Null if unrestricted. */
   #within: Uint8Array | null = null
-  /** Nothing to evict was found: no new search before this wall time in ms. */
+  /** Wall time at which to search again after finding nothing to evict. */
   #emptyUntilMs = 0
-  /** The parsed policy: its measure, and whether it evicts only entries with an expiry. */
+  /** The parsed policy: its ranking criterion, and whether it evicts only entries with an expiry. */
   #policy = ''
   #measure = ''
   #isVolatileOnly = false
@@ -115,20 +116,20 @@ export class Eviction {
     return this.#isOver(1)
   }
 
-  /** This node may not evict keys of other primaries: far above maxmemory it refuses more of them. */
+  /** True when usage is so far above maxmemory that the node refuses more replicated keys, which it cannot evict itself. */
   isOverCeiling(): boolean {
     return this.#isOver(CEILING_SHARE)
   }
 
-  /** Another owner of some of this node's slots has no room for its effects: evict a few entries if the policy allows. */
+  /** Evicts a few entries if the policy allows, for example when a replica has no memory for this node's effects. */
   relieve(): void {
     if (!this.#mayEvict()) return
     for (let done = 0; done < RELIEF_EVICTIONS && this.#evictOne(); done++);
   }
 
   /**
-   * For another owner, whose memory this node's keys fill: evicts about `bytes` from its slots (1 each; null: all slots).
-   * Returns the bytes freed; 0: there is nothing to evict.
+   * Evicts about `bytes` on behalf of a replica that is low on memory. `slots` is a mask of its slots, or null for all.
+   * Returns the bytes freed, or 0 if there is nothing to evict.
    */
   evictFor(slots: Uint8Array | null, bytes: number): number {
     if (!this.#mayEvict()) return 0
@@ -144,8 +145,8 @@ export class Eviction {
   }
 
   /**
-   * Evicts entries, and asks other primaries to evict theirs, until there is room or this call has done its share. False:
-   * nothing can be evicted, memory is full.
+   * Evicts entries, and asks other primaries to evict theirs, until usage is within the limit or `evictionsMax` is
+   * reached. Returns false if memory is full and nothing can be evicted.
    */
   makeRoom(evictionsMax = EVICTIONS_PER_CALL_MAX): boolean {
     if (!this.#mayEvict()) return this.#freeDeleted()
@@ -153,21 +154,24 @@ export class Eviction {
     for (let done = 0; done < evictionsMax; done++) {
       const shortBytes = this.#shortBytes()
       if (shortBytes <= 0) break
-      // First free the memory of collections that were removed already.
+      // Reclaim already deleted collections first.
       if (this.#space.entries.large.lazyFree.step()) continue
       if (!this.#evictAnywhere(shortBytes)) return false
     }
     return true
   }
 
-  /** Frees deleted collections until there is room, so that no write is refused because of them. False: memory is still full. */
+  /**
+   * Frees deleted collections until usage is within the limit, so they never cause a write to be refused. Returns false
+   * if memory is still full.
+   */
   #freeDeleted(): boolean {
     const { lazyFree } = this.#space.entries.large
     while (lazyFree.step()) if (!this.isOverLimit()) return true
     return false
   }
 
-  /** An import must stop when the mesh is full, and not lose keys. */
+  /** Eviction is disabled during an import, which must fail rather than lose keys when the mesh is full. */
   #mayEvict(): boolean {
     if (this.settings.policy !== this.#policy) this.#adopt(this.settings.policy)
     return this.#policy !== 'noeviction' && !this.#space.isExpirySuspended
@@ -184,7 +188,7 @@ export class Eviction {
     return limit === 0 ? 0 : this.#space.usedBytes() - (this.elsewhere?.awaitedBytes ?? 0) - limit
   }
 
-  /** Evicts one entry, here or at its primary. Each key on this node has the same chance of selecting its slot. */
+  /** Evicts one entry, locally or at its primary. Slots are chosen in proportion to the number of keys held here. */
   #evictAnywhere(shortBytes: number): boolean {
     const { elsewhere } = this
     if (elsewhere === null) return this.#evictOne()
@@ -312,7 +316,7 @@ export class Eviction {
       const ref = index.sample(slot, this.#random32())
       if (entries.expiryOf(ref) !== 0) return ref
     }
-    // Few entries of the slot have an expiry: take the first one after a random hash, wrapping around at the end.
+    // Few entries in this slot have an expiry. Take the first one after a random hash, wrapping around at the end.
     for (let from = this.#random32() >>> 0; ; ) {
       this.#walked.length = 0
       from = index.walk(slot, from, VOLATILE_WALK_COUNT, this.#walked)
@@ -324,9 +328,9 @@ export class Eviction {
 const POOL_SIZE = 16
 
 /**
- * The best candidates for eviction so far, kept across samplings as Redis does. A candidate is identified by slot, hash and ref,
- * so no key is copied; it is valid while the index holds exactly that pair. An entry that moved is no candidate any more: it was
- * written, or defragmented and will soon be sampled again. Allocates nothing after construction.
+ * The best eviction candidates so far, kept across sampling rounds as in Redis. A candidate is identified by slot, hash
+ * and ref, so no key is copied, and is valid while the index holds exactly that pair. An entry that moved drops out: it
+ * was either written to, or defragmented and will be sampled again. Does not allocate after construction.
  */
 class EvictionPool {
   /** The first `count` elements are in use, lowest score first; the highest score is evicted first. */
@@ -375,15 +379,16 @@ class EvictionPool {
 
 const DRAWS_PER_SUMS_MIN = 64
 const DRAWS_PER_SUMS_MAX = 1024
-/** Rebuild the sums after one draw per so many entries. */
+/** The prefix sums are rebuilt after one draw per this many entries. */
 const DRAWS_SHARE = 16
 
 /**
- * Draws a hash slot with a chance in proportion to its number of entries, so that a random entry of the drawn slot is a fair
- * choice however unevenly keys are distributed. It searches prefix sums of the slots' counts, which are rebuilt after a number of
- * draws that grows with the total. A ticket stands for one entry at the time of the sums. If the slot has fewer entries by now
- * and the ticket lies beyond them, it is void: removals do not make old sums unfair. Entries added since then get their first
- * chance with the next sums.
+ * Picks a random hash slot weighted by entry count, so a random entry from that slot is a uniform sample however skewed
+ * the key distribution is.
+ *
+ * Binary-searches prefix sums of the slot counts, which are rebuilt after a number of draws that grows with the total.
+ * A draw selects an entry position as of the last rebuild and is rejected if the slot has since shrunk below that
+ * position, so removals do not bias stale sums. New entries are counted at the next rebuild.
  */
 export class SlotDraw {
   readonly #countOf: (slot: number) => number
@@ -395,7 +400,7 @@ export class SlotDraw {
     this.#countOf = countOf
   }
 
-  /** The set of counted slots has changed: rebuild the sums. */
+  /** Forces a rebuild of the prefix sums. Call when the set of eligible slots changes. */
   renew(): void {
     this.#drawsLeft = 0
   }
@@ -412,7 +417,7 @@ export class SlotDraw {
     }
   }
 
-  /** The first slot whose sum is above the ticket. */
+  /** Returns the first slot whose prefix sum exceeds `position`. */
   #slotOf(ticket: number): number {
     let low = 0
     let high = SLOT_COUNT - 1

@@ -1,19 +1,20 @@
 /**
- * Expiry cycle [Machine]: removes expired entries, or fields, even if no client accesses them. Each slot has a lower bound of its
- * next expiry, so a cycle visits only slots where an entry may be due, and stops when its time is used up; large slots
- * are walked in pieces. The rest waits for the next cycle (commands never see what has expired anyway).
- * In a mesh the time of each slot is that of its acting primary (`Keyspace.expiryTimeIn`).
+ * Active expiry: removes expired keys and hash fields even if no client accesses them. Each slot has a lower bound on
+ * its next expiry, so a cycle visits only slots that may contain expired entries. Large slots are scanned in batches.
+ * When the time budget runs out, the remaining work is left to the next cycle (commands never see expired data anyway).
+ *
+ * In a mesh, each slot expires by the clock of its acting primary (`Keyspace.expiryTimeIn`).
  */
 import { SLOT_COUNT } from '../index/hash-slot.ts'
 import type { ExpiryBounds, Keyspace } from '../keyspace.ts'
 
 const WALK_COUNT = 1024
 
-/** What expires: keys, or the fields of hashes. */
+/** What a cycle expires: keys or hash fields. */
 export interface Expiring {
   /** Null while nothing has an expiry. */
   bounds(): ExpiryBounds | null
-  /** Removes what has expired of this entry, or a part of it. Returns the next expiry of the entry; 0: there is none. */
+  /** Removes the entry's expired data, possibly only part of it. Returns the entry's next expiry, or 0 if it has none. */
   expire(ref: number, untilMs: number): number
 }
 
@@ -32,7 +33,7 @@ function expiringKeys(space: Keyspace): Expiring {
 export class ExpiryCycle {
   /** Cycles that ran out of time with expired entries left. */
   timeLimitReached = 0
-  /** Estimate: share of visited entries that were due, as a percentage (INFO expired_stale_perc). */
+  /** Estimated percentage of visited entries that had expired (INFO expired_stale_perc). */
   stalePercent = 0
   readonly #space: Keyspace
   readonly #monotonicUs: () => number
@@ -47,7 +48,7 @@ export class ExpiryCycle {
     this.#expiring = expiring
   }
 
-  /** Works for at most `budgetUs`; returns the number of keys and fields that it has removed. */
+  /** Runs for at most `budgetUs` and returns the number of keys and fields removed. */
   run(nowMs: number, budgetUs: number): number {
     const bounds = this.#expiring.bounds()
     this.#space.nowMs = nowMs
@@ -64,7 +65,7 @@ export class ExpiryCycle {
         const count = this.#visit(bounds, untilMs)
         removed += count
         const isLate = this.#monotonicUs() - startUs > budgetUs
-        // The slot keeps its turn while it has more to remove.
+        // Stay on this slot while it has more to remove.
         if (this.#hash === 0 && (isLate || count === 0 || bounds.nextMs[slot]! > untilMs)) this.#advance()
         if (this.#slot !== slot) visited++
         if (!isLate) continue
@@ -82,7 +83,7 @@ export class ExpiryCycle {
     this.#slot = (this.#slot + 1) & (SLOT_COUNT - 1)
   }
 
-  /** Visits one piece of the current slot. */
+  /** Scans one batch of the current slot. */
   #visit(bounds: ExpiryBounds, untilMs: number): number {
     const { index, stats } = this.#space
     const slot = this.#slot

@@ -1,8 +1,9 @@
 /**
- * Field expiry [Machine without state of its own]: the times at which fields of a hash end.
+ * Per-field expiry times for hashes.
  *
- * Such a hash is always a large table. The score of an element is its expiry (0: never), and collections/element-expiries.ts
- * finds those that are due. No field ends here by itself: commands/hashes/expired-fields.ts says who removes it, and when.
+ * A hash with field expiry always uses the large table encoding. An element's score holds its expiry (0 = never), and
+ * collections/element-expiries.ts finds the expired ones. This module does not remove fields; see
+ * commands/hashes/expired-fields.ts.
  */
 import { becomeTable } from '../collections/elements.ts'
 import { largeTableOf } from '../collections/large-table.ts'
@@ -14,7 +15,10 @@ export function hasFieldExpiry(space: Keyspace, ref: number): boolean {
   return (space.entries.flagsOf(ref) & FLAG_FIELD_EXPIRY) !== 0
 }
 
-/** No field of the entry ends before this time. If it is past, a field has ended. 0: none ever does, or the entry is no hash. */
+/**
+ * Returns a lower bound on the entry's field expiries. If it is in the past, at least one field has expired. Returns 0
+ * if no field has an expiry or the entry is not a hash.
+ */
 export function firstFieldExpiry(space: Keyspace, ref: number): number {
   const expiries = hasFieldExpiry(space, ref) ? largeTableOf(space, ref).expiries : null
   while (expiries !== null && space.isPast(expiries.earliestMs))
@@ -22,14 +26,17 @@ export function firstFieldExpiry(space: Keyspace, ref: number): number {
   return expiries?.earliestMs ?? 0
 }
 
-/** Gives a hash the form in which its fields can have an expiry. Returns the ref that is valid afterwards. */
+/** Converts a hash to the encoding that supports field expiry. Returns the entry's new ref. */
 export function allowFieldExpiry(space: Keyspace, ref: number): number {
   if (!space.entries.isLarge(ref)) ref = becomeTable(space, ref)
   space.entries.setFlags(ref, FLAG_FIELD_EXPIRY)
   return ref
 }
 
-/** For a command that reads a hash which is not among its keys: this field may still be there after its time. */
+/**
+ * True if the field has expired but is still stored. Commands must check this when they read a hash that is not among
+ * their declared keys.
+ */
 export function hasEnded(
   space: Keyspace,
   ref: number,

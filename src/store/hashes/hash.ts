@@ -1,10 +1,9 @@
 /**
- * Hash [Machine without state of its own]: fields with values inside one entry. Small hashes are packed in the cell
- * (field, value, field, value ...), which Redis calls `listpack`; large ones are an element table, which Redis calls
- * `hashtable`. A large hash never becomes small again.
+ * The hash type. Small hashes are packed in the entry's cell (field, value, field, value ...) and reported as
+ * `listpack`. Large ones use an element table, are reported as `hashtable`, and are never converted back.
  *
- * Functions take (space, ref) and return the ref that is valid afterwards; the caller stamps changes and removes empty
- * hashes.
+ * Mutating functions take (space, ref) and return the entry's new ref. The caller stamps the new version and removes
+ * empty hashes.
  */
 
 import type { ByteReader, ByteWriter } from '../byte-writer.ts'
@@ -34,7 +33,7 @@ import { allowFieldExpiry, hasFieldExpiry } from './field-expiry.ts'
 
 /** Above this size a table is faster, whatever the configured limits allow. */
 const PACKED_BYTES_MAX = 1 << 20
-/** The first byte of a written hash. In the last form each field has its expiry (f64) in front. */
+/** First byte of a serialized hash. In the `expiring` encoding, each field is preceded by its expiry (f64). */
 export const HASH_FORM = { packed: 0, table: 1, expiring: 2 } as const
 
 /** Points `into` at the field's value; false if there is no such field. */
@@ -64,14 +63,17 @@ export function hashGet(
   return true
 }
 
-/** Second result of `hashPut`, beside the ref. */
+/** Out parameter of `hashPut`. */
 export interface PutOutcome {
   isNew: boolean
-  /** The field in the element table; 0: it was put into a packed hash, so it has no expiry. */
+  /** The field's element in the table, or 0 if it was written to a packed hash and so has no expiry. */
   element: number
 }
 
-/** Sets a field, which keeps its expiry. Field and value must not lie in this entry. `spareBytes`: room to keep for the fields that follow. */
+/**
+ * Sets a field, preserving its expiry. `field` and `value` must not point into this entry. `spareBytes` is extra
+ * capacity to reserve for subsequent fields.
+ */
 export function hashPut(
   space: Keyspace,
   ref: number,
@@ -156,7 +158,7 @@ function putPacked(
   return ref
 }
 
-/** A pair takes two bytes at least, so most hashes need not be counted. */
+/** A pair takes at least two bytes, so the length check avoids counting for most hashes. */
 function isTooMany(space: Keyspace, ref: number): boolean {
   const entriesMax = space.limits.hashListpackEntries
   return space.entries.valueLength(ref) >>> 1 > entriesMax && countElements(space, ref) > entriesMax
@@ -178,7 +180,7 @@ function write(space: Keyspace, ref: number, out: ByteWriter): void {
   })
 }
 
-/** True if so many fields follow; they stay unread. */
+/** Checks that `count` valid fields follow, without consuming them. */
 function hasFields(input: ByteReader, count: number, isExpiring: boolean): boolean {
   if (!isExpiring) return input.hasSized(count * 2)
   const { position } = input

@@ -1,33 +1,33 @@
 /**
- * Hash index [Machine]: many hash tables of (hash, ref) pairs inside one arena.
+ * Many hash tables of (hash, ref) pairs that share one arena.
  *
- * A table (one per hash slot, one per large collection) is a region of 2^bits pairs with linear probing; each grows and
- * shrinks alone, so no step touches more than 2^REGION_BITS_MAX pairs. A larger table becomes a directory of child
- * tables, chosen by the top bits of the hash, split and merged one by one (extendible hashing), so even one slot with
- * twenty million keys never stalls the node:
+ * A table (one per hash slot, one per large collection) is a region of 2^bits pairs with linear probing. Tables resize
+ * independently, so no step touches more than 2^REGION_BITS_MAX pairs. A larger table becomes a directory of child
+ * tables, selected by the top bits of the hash and split or merged one at a time (extendible hashing), so even a slot
+ * with twenty million keys never stalls the node:
  *
- *   table -> region [h r|h r|..]            small
+ *   table -> region [h r|h r|..]                                 small
  *   table -> directory [0 0 1 2] -> child tables -> regions      large
  *
- * The index compares hashes only; callers compare keys (`seek`, then `seekNext` while the candidate has another key).
- * Walks go by ascending hash, which no growth disturbs: that makes scan cursors stable. Hash 0 marks an empty pair;
- * callers never pass it. A hash may be passed as a signed number, but the order of a walk is that of unsigned numbers.
+ * The index compares only hashes; callers compare keys (`seek`, then `seekNext` until the key matches). Walks proceed
+ * in ascending hash order, which resizing does not affect, so scan cursors are stable. Hash 0 marks an empty bucket and
+ * must not be passed. Hashes may be passed as signed numbers, but walks order them as unsigned.
  */
 import { type Arena, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
 import { widened } from '../memory/wide-row.ts'
 import { bitsFor, drainPairs, placePair, REGION_BITS_MIN, removePair } from './region.ts'
 import { REGION_BITS_MAX, Regions } from './regions.ts'
 
-/** Maximum depth. A child whose hashes agree in so many bits (crafted keys) grows as one region instead of splitting. */
+/** Maximum directory depth. A child whose hashes share this many bits (crafted keys) grows instead of splitting. */
 const DEPTH_MAX = 20
 const REGION_BITS_LIMIT = 21
-/** Siblings with at most this many pairs together are merged: a third of the count that splits them. */
+/** Siblings are merged when they hold at most this many pairs in total, a third of the split threshold. */
 const MERGED_PAIRS_MAX = 1024
 const DIRECTORY = 255
 
 export class HashIndex {
   readonly arena: Arena
-  /** Two adjacent words per table, in one cache line: ref of its region (or number of its directory), bits. */
+  /** Two adjacent words per table, in one cache line: the region ref (or directory index) and the size in bits. */
   #heads: Uint32Array
   #count: Uint32Array
   readonly #directories: (Directory | undefined)[] = []
@@ -36,7 +36,7 @@ export class HashIndex {
   readonly #regions: Regions
   readonly #tablesAtStart: number
   #tablesTotal: number
-  // Result of the last seek: the requested table, the table (child) that holds the pair, the pair's number.
+  // Position of the last seek: the requested table, the (child) table that holds the pair, and the bucket index.
   #root = 0
   #table = 0
   #pair = 0
@@ -111,8 +111,8 @@ export class HashIndex {
   }
 
   /**
-   * Seeks many hashes at once: the most probable ref of each, or 0. Does not set the position for `moveFound`. All home
-   * places are read before any is compared: a branch on one would wait for it and delay the next read.
+   * Batched seek: stores the most likely ref for each hash, or 0. Does not set the position for `moveFound`. All home
+   * buckets are loaded before any is compared, because branching on one load would delay the next.
    */
   seekAll(tables: Uint32Array, hashes: Int32Array, refs: Uint32Array, count: number): number {
     const heads = this.#heads
@@ -123,7 +123,7 @@ export class HashIndex {
       const bits = heads[tables[i]! * 2 + 1]!
       refs[i] = 0
       if (base === 0 || bits === DIRECTORY) continue
-      // Until the second loop, `refs` holds the place of the pair.
+      // Until the second loop, `refs` holds the offset of the home bucket.
       const home = ((base & SEGMENT_MASK) << 2) + (hashes[i]! & ((1 << bits) - 1)) * 2
       refs[i] = home
       sum ^= segments[base >>> SEGMENT_SHIFT]![home]!
@@ -133,20 +133,20 @@ export class HashIndex {
       if (home === 0) continue
       const words = segments[heads[tables[i]! * 2]! >>> SEGMENT_SHIFT]!
       const hash = hashes[i]!
-      // Only two places are checked: pairs further on, or wrapped to the start, are too rare for a loop.
+      // Check only two buckets. Longer or wrapped probe sequences are too rare to justify a loop.
       if ((words[home]! | 0) === hash) refs[i] = words[home + 1]!
       else refs[i] = (words[home + 2]! | 0) === hash ? words[home + 3]! : 0
     }
     return sum
   }
 
-  /** The next ref under the same hash after a `seek` whose candidate had another key, or 0. */
+  /** Returns the next ref with the same hash, or 0. Call after `seek` when the candidate's key did not match. */
   seekNext(): number {
     const mask = (1 << this.#heads[this.#table * 2 + 1]!) - 1
     return this.#probe(this.#heads[this.#table * 2]!, mask, (this.#pair + 1) & mask)
   }
 
-  /** The first pair with the sought hash from `pair` on. */
+  /** Probes from bucket `pair` and returns the first ref with the target hash, or 0. */
   #probe(base: number, mask: number, pair: number): number {
     const words = this.arena.u32[base >>> SEGMENT_SHIFT]!
     const start = (base & SEGMENT_MASK) << 2
@@ -206,7 +206,7 @@ export class HashIndex {
     if (table !== root) this.#count[root]!++
   }
 
-  /** Moves the region of a table or child out of a page set aside; false if there is no such table. */
+  /** Moves a table's region if its page is being evacuated. Returns false if the table does not exist. */
   vacate(table: number): boolean {
     const base = this.#heads[table * 2]!
     const bits = this.#heads[table * 2 + 1]!
@@ -227,8 +227,8 @@ export class HashIndex {
   }
 
   /**
-   * Takes up to `countMax` pairs out, in any order, and returns how many. That is several times faster than a walk, but leaves gaps
-   * that a seek would stop at. So the table must be drained to its end, and dropped.
+   * Removes up to `countMax` pairs in arbitrary order and returns the count. Several times faster than a walk, but
+   * breaks probe sequences, so the table must be drained completely and then dropped.
    */
   drain(table: number, countMax: number, visit: (ref: number) => void): number {
     if (this.#count[table] === 0) return 0
@@ -305,7 +305,7 @@ export class HashIndex {
     this.#heads[table * 2 + 1] = bits
   }
 
-  /** Copies the pairs whose hash, masked by `bit`, equals `wanted` into a table with room for them. */
+  /** Copies the pairs with `(hash & bit) === wanted` into `table`, which must have enough capacity. */
   #pour(base: number, bits: number, table: number, bit: number, wanted: number): void {
     this.#regions.pour(base, bits, this.#heads[table * 2]!, this.#heads[table * 2 + 1]!, bit, wanted)
   }
@@ -316,7 +316,7 @@ export class HashIndex {
     this.#regions.free(base, bits)
   }
 
-  /** Makes room for one more pair with `hash` in a full table of `root`; returns the table to put it into. */
+  /** Grows or splits a full table of `root` to fit one more pair with `hash`. Returns the table to insert into. */
   #widen(root: number, table: number, hash: number): number {
     while (this.#isFull(table)) {
       const bits = this.#heads[table * 2 + 1]!
@@ -420,15 +420,15 @@ export class HashIndex {
 }
 
 /**
- * Maps a hash to a child table of a large table of the hash index (extendible hashing).
+ * Extendible hashing directory: maps a hash to one of the child tables of a large table.
  *
- * The top `#bits` bits of a hash are a position in `#children`. A child that was split less often (lower depth) fills a
- * span of several positions:
+ * The top `#bits` bits of a hash index into `#children`. A child that was split less often (lower depth) spans several
+ * positions:
  *
  *   bits 2:  00 -> a   01 -> a   10 -> b   11 -> c        depths: a 1, b 2, c 2
  *
- * Splitting doubles the directory when the child has one position only; merging halves it when no child needs the last
- * bit any more. The caller moves the pairs when it splits or merges children.
+ * Splitting a child that has only one position doubles the directory. Merging halves it once no child needs the last
+ * bit. The caller moves the pairs when it splits or merges children.
  */
 class Directory {
   #bits = 1
@@ -491,7 +491,7 @@ class Directory {
     while (this.#singles === 0 && this.#bits > 1) this.#halve()
   }
 
-  /** To visit all children, start at 0 and continue at `behind(at)` while that is below `positions`. */
+  /** To visit all children, start at 0 and advance with `nextPosition(at)` while below `positions`. */
   get positions(): number {
     return this.#children.length
   }

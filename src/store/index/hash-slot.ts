@@ -1,17 +1,17 @@
 /**
- * Hash slot [Rule]: which of the 16384 slots a key belongs to, as Redis Cluster defines it (CRC16/XMODEM of the key, or
- * of the part between the first `{` and the next `}` when that part is not empty), and the seeded hash that places a key
- * inside a table. The slot is part of the protocol; the hash differs in every process.
+ * Key hashing. The slot (one of 16384) is defined as in Redis Cluster: CRC16/XMODEM of the key, or of the part between
+ * the first `{` and the next `}` if that is not empty. A seeded hash then locates the key within a table. The slot is
+ * part of the protocol; the hash differs in every process.
  *
- * The hash is HalfSipHash-1-3, as in the hash tables of Linux. Clients learn a lot about it: scan cursors are hashes, and
- * elements are returned in the order of their hashes. A simpler hash would reveal its secret: an attacker could then
- * choose keys that all have the same hash, and each request would walk over all of them.
+ * The hash is HalfSipHash-1-3, as used by Linux hash tables. Clients can observe a lot about it: scan cursors are
+ * hashes, and elements are returned in hash order. A weaker hash would leak its secret, letting an attacker choose
+ * colliding keys that turn every lookup into a linear scan.
  */
 export const SLOT_COUNT: number = typeof BUILD_SLOT_COUNT === 'number' ? BUILD_SLOT_COUNT : 16384
 
 /**
- * Four tables instead of one (slicing by four): a step takes four bytes whose look-ups do not wait for each other, and
- * needs a third of the time of a loop by bytes. CRC_0 alone is the classic table.
+ * Slicing-by-4 tables: each step processes four bytes with independent lookups, three times as fast as a bytewise loop.
+ * CRC_0 is the classic table.
  */
 const CRC_0 = buildCrcTable()
 const CRC_1 = shiftedTable(CRC_0)
@@ -28,7 +28,7 @@ function buildCrcTable(): Uint16Array {
   return table
 }
 
-/** The share of a byte that is followed by one more byte. */
+/** Derives the table for a byte one position earlier in the input. */
 function shiftedTable(table: Uint16Array): Uint16Array {
   return table.map((crc) => ((crc << 8) & 0xff00) ^ CRC_0[crc >>> 8]!)
 }
@@ -36,7 +36,7 @@ function shiftedTable(table: Uint16Array): Uint16Array {
 const OPEN = 123
 const CLOSE = 125
 
-/** The slot that clients compute. A node asks its key groups instead (key-groups.ts). */
+/** The Redis Cluster slot, as clients compute it. Nodes use their key groups instead (key-groups.ts). */
 export function slotOf(bytes: Uint8Array, start: number, end: number): number {
   let crc = 0
   let at = start
@@ -67,13 +67,13 @@ export function hasTag(bytes: Uint8Array, start: number, end: number): boolean {
   return tagEnd(bytes, indexOf(OPEN, bytes, start, end), end) !== -1
 }
 
-/** -1: the brace is not closed, or the tag is empty. */
+/** Returns the index of the closing brace, or -1 if there is none or the tag is empty. */
 function tagEnd(bytes: Uint8Array, open: number, end: number): number {
   const close = indexOf(CLOSE, bytes, open + 1, end)
   return close < end && close > open + 1 ? close : -1
 }
 
-/** At least `end` if the byte is not there. */
+/** Returns a value >= `end` if the byte is not found. */
 function indexOf(byte: number, bytes: Uint8Array, start: number, end: number): number {
   let at = start
   while (at < end && bytes[at] !== byte) at++
@@ -86,10 +86,10 @@ function crcSlot(bytes: Uint8Array, start: number, end: number): number {
   return crc & (SLOT_COUNT - 1)
 }
 
-/** Four times `{`, one per byte. */
+/** `{` repeated in all four bytes of a word. */
 const OPENS = 0x7b7b7b7b
 
-/** Bounds of keys, and the slots and hashes that `placeAll` fills in for them. */
+/** Key offsets, plus the slots and hashes that `hashKeys` computes for them. */
 export interface KeyPlaces {
   readonly starts: Int32Array
   readonly ends: Int32Array
@@ -98,8 +98,8 @@ export interface KeyPlaces {
 }
 
 /**
- * `slotOf` and `hashOf` of the first `count` keys in one pass: each byte is read once instead of twice, and four at a
- * time (`view` shows the same bytes).
+ * Computes `slotOf` and `hashOf` for the first `count` keys in a single pass, four bytes at a time. `view` must cover
+ * the same memory as `bytes`.
  */
 export function placeAll(
   secret: HashSecret,
@@ -122,7 +122,7 @@ export function placeAll(
     let v3 = key1 ^ START_3
     for (; at + 3 < end; at += 4) {
       const word = view.getInt32(at, true)
-      // A byte `{` becomes 0, and only a 0 byte borrows from the bit above it.
+      // XOR turns each `{` into 0, which the standard zero-byte test then detects.
       const marks = word ^ OPENS
       hasOpen |= (marks - 0x01010101) & ~marks & 0x80808080
       crc =
@@ -156,11 +156,11 @@ export function placeAll(
   }
 }
 
-/** Initial constants of SipHash, beside the key. */
+/** SipHash initialization constants. */
 const START_2 = 0x6c796765
 const START_3 = 0x74656462
 
-/** The key of one process. It must come from an unpredictable source: with it an attacker can choose names that collide. */
+/** The per-process hash key. It must be unpredictable: an attacker who knows it can craft collisions. */
 export interface HashSecret {
   readonly key0: number
   readonly key1: number
@@ -170,7 +170,10 @@ export function hashSecret(secret32: () => number): HashSecret {
   return { key0: secret32() | 0, key1: secret32() | 0 }
 }
 
-/** 32-bit seeded hash of the bytes, never 0 (the index keeps 0 for "empty"). Signed, because V8 allocates a number from 2^31 on. */
+/**
+ * 32-bit seeded hash, never 0 (the index reserves 0 for empty buckets). Signed, because V8 boxes numbers of 2^31 and
+ * above.
+ */
 export function hashOf({ key0, key1 }: HashSecret, bytes: Uint8Array, start: number, end: number): number {
   let v0 = key0
   let v1 = key1
@@ -197,7 +200,7 @@ export function hashOf({ key0, key1 }: HashSecret, bytes: Uint8Array, start: num
   return finished(v0, v1, v2, v3, last)
 }
 
-/** One round with the last word, which holds the length, and three without input. */
+/** SipHash finalization: one round with the last word, which holds the length, then three without input. */
 function finished(v0: number, v1: number, v2: number, v3: number, last: number): number {
   v3 ^= last
   for (let round = 0; round < 4; round++) {

@@ -1,11 +1,11 @@
 /**
- * Key groups [Machine]: the slot of a key under the rules of `key-groups`. If a key begins with a match of a pattern, only
- * the matched part is hashed: with `bull:*`, the key `bull:mail:wait` lies where `bull:mail` lies. A hash tag wins if it begins
- * within that part. A later one does not: it may be a part of a job's id, which the application does not choose.
+ * Maps keys to slots according to the `key-groups` patterns. If a pattern matches a prefix of the key, only that prefix
+ * is hashed: with `bull:*`, `bull:mail:wait` gets the slot of `bull:mail`. A hash tag takes precedence if it starts
+ * within the prefix. A later one is ignored, since it may be part of a job ID that the application does not control.
  *
- * A star stands for one or more bytes. It ends before the byte that follows it in the pattern; at the end of the pattern it
- * ends before a colon or with the key. So a match never goes back, and reads each byte once. The first pattern that matches
- * counts. Each node has its own object: nodes of one process may belong to meshes with different rules.
+ * `*` matches one or more bytes, up to the byte that follows it in the pattern. A trailing `*` matches up to a colon or
+ * the end of the key. Matching therefore never backtracks. The first matching pattern wins. Each node has its own
+ * instance, because nodes in one process may belong to meshes with different patterns.
  */
 import { hasTag, type KeyPlaces, slotOf } from './hash-slot.ts'
 
@@ -23,12 +23,12 @@ interface Rule {
 
 export class KeyGroups {
   patterns: readonly string[] = []
-  /** For most keys this one look-up is all that the rules cost. */
+  /** Most keys are ruled out by this single lookup. */
   readonly #byFirstByte: (Rule | null)[] = Array.from({ length: 256 }, () => null)
   /** Set by `#ruleOf`. */
   #matchEnd = 0
 
-  /** Call only while the store is empty: keys do not move. No pattern begins with a star. */
+  /** Call only while the store is empty, since existing keys are not moved. Patterns must not start with `*`. */
   use(patterns: readonly string[]): void {
     this.patterns = patterns
     this.#byFirstByte.fill(null)
@@ -42,17 +42,17 @@ export class KeyGroups {
     return slotOf(key, start, this.#ruleOf(key, start, end) === null ? end : this.#matchEnd)
   }
 
-  /** The pattern that decides the slot of the key; undefined: the key has the slot that Redis Cluster gives it. */
+  /** Returns the pattern that determines the key's slot, or undefined if the key uses its Redis Cluster slot. */
   patternOf(key: Uint8Array, start: number, end: number): string | undefined {
     return this.#ruleOf(key, start, end)?.pattern
   }
 
-  /** The slot of all keys that begin with this latin1 text; -1: they may lie in several. */
+  /** Returns the slot shared by all keys with this latin1 prefix, or -1 if they may span several slots. */
   slotOfPrefix(prefix: string): number {
     const key = Buffer.from(prefix, 'latin1')
     const rule = this.#ruleOf(key, 0, key.length)
     if (rule === null) return hasTag(key, 0, key.length) ? slotOf(key, 0, key.length) : -1
-    // The match must be over, no earlier pattern may still match, and no hash tag may be open.
+    // The match must be complete, no earlier pattern may still match, and no hash tag may be open.
     const isOver = this.#matchEnd < key.length || !rule.pattern.endsWith('*')
     const isFirst = !this.#mayMatchEarlier(rule, prefix)
     return isOver && isFirst && !prefix.includes('{') ? slotOf(key, 0, this.#matchEnd) : -1
@@ -65,7 +65,7 @@ export class KeyGroups {
     })
   }
 
-  /** Corrects the slots that `placeAll` has computed. */
+  /** Overrides the slots computed by `hashKeys` for keys that match a pattern. */
   correct(bytes: Uint8Array, { ends, slots, starts }: KeyPlaces, count: number): void {
     if (this.patterns.length === 0) return
     for (let i = 0; i < count; i++) {
@@ -92,7 +92,7 @@ export class KeyGroups {
   }
 }
 
-/** The first bytes are known to be equal. */
+/** Returns the end of the match, or NO_MATCH. The caller has already compared the first byte. */
 function matchEnd(pattern: Uint8Array, key: Uint8Array, start: number, end: number): number {
   let at = start + 1
   for (let i = 1; i < pattern.length; i++) {

@@ -1,14 +1,14 @@
 /**
- * Look-ahead [Machine]: prefetches the memory that the next requests will need, before the first of them runs.
+ * Prefetches the memory that a batch of requests will need, before the first one runs.
  *
- * A lookup waits for two places far apart: the pair in the index, then its entry. In a store larger than the CPU caches
- * each wait costs as much as running the command. Here all index places are read in one sweep and all entries in the
- * next, so that the waits overlap (a quarter off SET and GET in a store of a million keys: npm run bench). For
- * consecutive requests on one large collection, its elements are prefetched likewise. The computed slots and hashes are
- * kept for the lookups that follow. Results are hints only: entries that moved meanwhile are looked up as usual.
+ * A lookup incurs two cache misses: the index bucket, then the entry. In a store larger than the CPU caches, each miss
+ * costs as much as running the command. Reading all buckets in one pass and all entries in a second overlaps the misses
+ * (25% less time for SET and GET with a million keys: npm run bench). For consecutive requests on one large collection,
+ * its elements are prefetched too. The computed slots and hashes are reused by the subsequent lookups. Prefetching is
+ * only a hint: entries that have since moved are looked up as usual.
  *
- * Requests on one or two hot keys, such as a queue or a counter, find everything in the caches, and a scan of them costs a tenth
- * of their time. So after some such scans in a row the next turns have none.
+ * Requests on one or two hot keys, such as a queue or a counter, already hit the cache, and scanning them costs 10% of
+ * their time. After several such scans in a row, scanning is skipped for the next batches.
  */
 import { IS_BIG_ENDIAN, viewOf, wordAt } from '../../../resp/index.ts'
 import type { ElementTable } from '../collections/element-table.ts'
@@ -19,29 +19,32 @@ import { type HashSecret, hashOf, placeAll } from './hash-slot.ts'
 import type { KeyGroups } from './key-groups.ts'
 
 const CACHED_BYTES = 1 << 18
-/** After so many scans in a row that have found only hot keys, so many turns have no scan. */
+/**
+ * After HOT_SCANS_MAX consecutive scans that found only hot keys, the next BATCHES_WITHOUT_SCAN batches are not
+ * scanned.
+ */
 export const [HOT_SCANS_MAX, TURNS_WITHOUT_SCAN] = [8, 32]
 /** A longer request is slow for other reasons, and its buffer should not be kept alive. */
 const REQUEST_BYTES_MAX = 1 << 18
-/** The words of an entry that are read first: its meta word, and the word after a key of usual length. */
+/** The entry words to prefetch: the meta word, and the word after a key of typical length. */
 const ENTRY_WORD = 7
 const ENTRY_VALUE_WORD = 12
-/** The same for an element: the length of its name, and the end of a name of usual length. */
+/** The element words to prefetch: the name length, and the end of a name of typical length. */
 const ELEMENT_WORD = 2
 const ELEMENT_END_WORD = 8
 
-/** The first arguments of the requests that run next, in ascending order, and the arguments after them. */
+/** Offsets of the first and second arguments of the upcoming requests, in ascending order. */
 export interface ExpectedRequests {
   readonly bytes: Uint8Array | null
   readonly starts: Int32Array
   readonly ends: Int32Array
-  /** Bounds of the argument after the first; 0 and 0 when there is none. */
+  /** Offsets of the second argument; both 0 if there is none. */
   readonly nextStarts: Int32Array
   readonly nextEnds: Int32Array
   readonly count: number
 }
 
-/** One request: its name, and its arguments. */
+/** The command name and arguments of one request. */
 export interface RequestWords {
   readonly bytes: Uint8Array
   readonly starts: Int32Array
@@ -59,7 +62,7 @@ export class LookAhead {
   readonly #elements = new ExpectedSpans()
   /** Stores a sum of the words read, so that the compiler cannot drop the reads. The value has no meaning. */
   sink = 0
-  /** Slot and hash of the last key passed to `place`. */
+  /** Slot and hash of the last key passed to `hashKey`. */
   slot = 0
   hash = 0
   #hotScans = 0
@@ -77,7 +80,7 @@ export class LookAhead {
     return this.#entries.arena.usedBytes >= CACHED_BYTES
   }
 
-  /** Called once for each turn or frame. True: its keys should be scanned for `expect`. */
+  /** Call once per request batch or frame. Returns true if its keys should be scanned and passed to `expect`. */
   wantsScan(): boolean {
     if (this.#turnsWithoutScan === 0) return this.#isUseful
     this.#turnsWithoutScan--
@@ -110,7 +113,7 @@ export class LookAhead {
     this.#elements.forget()
   }
 
-  /** The same, if the results are for keys in these bytes. */
+  /** Like `forget`, but only if the prefetched keys are in this buffer. */
   forgetKeysIn(bytes: Uint8Array): void {
     if (this.keys.shows(bytes)) this.forget()
   }
@@ -128,7 +131,7 @@ export class LookAhead {
     this.hash = hashOf(this.#secret, key, start, end)
   }
 
-  /** For a caller that needs no hash. */
+  /** Like `hashKey`, for callers that need only the slot. */
   slotOf(key: Uint8Array, start: number, end: number): number {
     const at = this.keys.indexOf(key, start, end)
     return at === -1 ? this.#groups.slotOf(key, start, end) : this.keys.slots[at]!
@@ -140,7 +143,10 @@ export class LookAhead {
     return at === -1 ? hashOf(this.#secret, name, start, end) : this.#elements.hashes[at]!
   }
 
-  /** True if the cell has these bytes behind its head, which must be whole words. Expected requests have a view for words. */
+  /**
+   * True if the cell contains these bytes after its header, whose size must be word-aligned. Compares by word, through
+   * the cached DataView if the buffer was prefetched.
+   */
   isInCell(ref: number, headBytes: number, bytes: Uint8Array, start: number, end: number): boolean {
     const { arena } = this.#entries
     const words = arena.u32[ref >>> SEGMENT_SHIFT]!
@@ -164,7 +170,10 @@ export class LookAhead {
     this.#read(this.keys, ENTRY_WORD, ENTRY_VALUE_WORD)
   }
 
-  /** For the leading requests on the same key: if it holds a large collection, prefetches the elements that they name. False: it holds none. */
+  /**
+   * If the leading requests target the same large collection, prefetches the elements they reference. Returns false if
+   * the key has no element table.
+   */
   #expectElements({ bytes, nextStarts, nextEnds, count }: ExpectedRequests): boolean {
     const { refs } = this.keys
     const ref = refs[0]!
@@ -203,8 +212,8 @@ export class LookAhead {
 export const EXPECTED_SPANS_MAX = 64
 
 /**
- * Parts of one buffer that will be looked up next, in ascending order, with the values computed for each in advance. Finding a
- * span again costs one or two comparisons, because callers go through the buffer once.
+ * Ranges of one buffer that are about to be looked up, in ascending order, with precomputed values for each. Finding a
+ * span takes one or two comparisons, because callers traverse the buffer sequentially.
  */
 class ExpectedSpans {
   /** The buffer of the spans; null when there are none. */
@@ -237,7 +246,7 @@ class ExpectedSpans {
     }
   }
 
-  /** Do the spans have at least three different hashes? */
+  /** True if the spans have at least three distinct hashes. */
   get hasThreeNames(): boolean {
     const { count, hashes } = this
     let second = hashes[0]!
@@ -249,7 +258,7 @@ class ExpectedSpans {
     return false
   }
 
-  /** True if `view` shows these bytes. */
+  /** True if the current spans, and `view`, refer to this buffer. */
   shows(bytes: Uint8Array): boolean {
     return bytes === this.#bytes
   }

@@ -1,10 +1,10 @@
 /**
- * Region [Rule]: linear probing in one power-of-two run of (hash, ref) pairs; all tables of the hash index consist of
- * regions. A pair lies at the first free place from `hash & mask` on, and hash 0 marks a free place; removing closes the
- * gap, so the region needs no deletion marks.
+ * Linear probing within a region: a power-of-two array of (hash, ref) pairs, the building block of all hash index
+ * tables. A pair is stored in the first free bucket at or after `hash & mask`; hash 0 marks a free bucket. Removal uses
+ * backward shifting, so no deletion markers are needed.
  *
- * A region is given by the words it lies in, the word it starts at and its bits (2^bits pairs). Callers keep the number
- * of pairs.
+ * A region is described by its backing array, start offset and size in bits (2^bits pairs). Callers track the pair
+ * count.
  */
 export const REGION_BITS_MIN = 3
 const SAMPLE_TRIES = 64
@@ -24,7 +24,7 @@ export function placePair(words: Uint32Array, start: number, bits: number, hash:
   words[start + pair * 2 + 1] = ref
 }
 
-/** Removes the pair and moves later ones up, so that every probe still finds its pair. */
+/** Removes a pair and shifts later ones back to keep probe sequences intact. */
 export function removePair(words: Uint32Array, start: number, bits: number, pair: number): void {
   const mask = (1 << bits) - 1
   let hole = pair
@@ -43,7 +43,7 @@ export function removePair(words: Uint32Array, start: number, bits: number, pair
   words[start + hole * 2 + 1] = 0
 }
 
-/** Empties the places of up to `countMax` pairs without closing the gaps, and returns how many. */
+/** Clears up to `countMax` pairs without closing the gaps, and returns the count. */
 export function drainPairs(
   words: Uint32Array,
   start: number,
@@ -62,7 +62,7 @@ export function drainPairs(
   return count
 }
 
-/** Copies the pairs whose hash, masked by `bit`, equals `wanted` into another region with room for them. */
+/** Copies the pairs with `(hash & bit) === wanted` into another region, which must have enough capacity. */
 export function pourPairs(
   words: Uint32Array,
   start: number,
@@ -88,11 +88,11 @@ export function countWithBit(words: Uint32Array, start: number, bits: number, bi
   return count
 }
 
-/** A ref selected by `random` (32 bits) from a region that is not empty; each pair has the same chance. */
+/** Picks a ref uniformly from a non-empty region, using `random` (32 bits) as the seed. */
 export function samplePair(words: Uint32Array, start: number, bits: number, random: number): number {
   const mask = (1 << bits) - 1
   let state = random | 0
-  // Probing random places is fair; walking on to the next pair would favour pairs after a gap.
+  // Probing random buckets is unbiased; advancing to the next pair would favor pairs that follow a gap.
   for (let tries = 0; tries < SAMPLE_TRIES; tries++) {
     state = (Math.imul(state, 1664525) + 1013904223) | 0
     const pair = (state >>> 8) & mask

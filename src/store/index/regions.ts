@@ -1,12 +1,12 @@
 /**
- * Regions [Machine]: the regions (region.ts) of one hash index in its arena, each identified by (base, bits): the ref of
- * its memory and the power of two of its pairs. Creates and frees regions, copies pairs between them and walks one in the
- * order of hashes. Look-ups, which every command needs, stay in the index.
+ * Manages the regions (region.ts) of a hash index in its arena. A region is identified by (base, bits): its ref and the
+ * log2 of its capacity. Covers allocation, rehashing and iteration in hash order. Lookups are on the hot path and stay
+ * in the index.
  */
 import { type Arena, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
 import { countWithBit, pourPairs, samplePair } from './region.ts'
 
-/** Larger regions, of tables that cannot be split, get a run of pages instead of a cell. */
+/** Larger regions, used by tables that cannot be split, get a run of pages instead of a cell. */
 export const REGION_BITS_MAX = 12
 
 export class Regions {
@@ -17,7 +17,7 @@ export class Regions {
     this.#arena = arena
   }
 
-  /** An empty region. */
+  /** Allocates an empty region. */
   open(bits: number): number {
     const byteCount = 8 << bits
     const base =
@@ -32,7 +32,7 @@ export class Regions {
     else this.#arena.freeRun(base, 8 << bits)
   }
 
-  /** Copies the pairs whose hash, masked by `bit`, equals `wanted` into another region with room for them. */
+  /** Copies the pairs with `(hash & bit) === wanted` into another region, which must have enough capacity. */
   pour(base: number, bits: number, into: number, intoBits: number, bit: number, wanted: number): void {
     const to = this.#wordsOf(into)
     pourPairs(this.#wordsOf(base), startOf(base), bits, to, startOf(into), intoBits, bit, wanted)
@@ -54,7 +54,7 @@ export class Regions {
     for (let at = start; at < end; at += 2) if (words[at] !== 0) visit(words[at]!, words[at + 1]!)
   }
 
-  /** Appends about `count` refs from `fromHash` on by ascending hash; returns the hash to continue from, or 0. */
+  /** Appends about `count` refs in ascending hash order, starting at `fromHash`. Returns the hash to resume from, or 0. */
   walk(base: number, bits: number, fromHash: number, count: number, into: number[]): number {
     const start = startOf(base)
     return this.#order.take(this.#wordsOf(base), start, start + (2 << bits), fromHash, count, into)
@@ -75,12 +75,11 @@ const KEYS_AT_START = 4096
 const INSERTION_SORT_MAX = 24
 
 /**
- * Selects the pairs with the lowest hashes from one region of the hash index, for SCAN-like walks.
+ * Selects the pairs with the lowest hashes from a region, for SCAN-like walks.
  *
- * One pass keeps the lowest so far in a heap of fixed size, so a portion of ten costs one pass over the region, whatever
- * its size, and nothing is allocated per pair. A key of the heap is hash * 2^21 + pair number: one float64 that sorts by
- * hash and leads back to the pair. Pairs of equal hash are always returned together. The heap is scratch memory: no state
- * is kept between calls.
+ * A fixed-size heap tracks the lowest hashes seen, so a batch costs one pass over the region and no per-pair
+ * allocation. A heap key is hash * 2^21 + bucket index: a float64 that sorts by hash and identifies the pair. Pairs
+ * with equal hashes are always returned together. The heap is scratch memory; no state is kept between calls.
  */
 class HashOrder {
   #keys = new Float64Array(KEYS_AT_START)
@@ -99,7 +98,7 @@ class HashOrder {
   ): number {
     const pairCount = (end - start) >>> 1
     if (this.#keys.length <= pairCount) this.#keys = new Float64Array(pairCount * 2)
-    // One more than requested: its hash is where to continue.
+    // Fetch one extra pair, whose hash becomes the next cursor.
     let wanted = Math.min(count, pairCount) + 1
     for (;;) {
       const found = this.#lowest(words, start, end, fromHash, wanted)
@@ -144,7 +143,7 @@ class HashOrder {
     return size
   }
 
-  /** Moves the key at `node` down to its place in the heap, whose top is the highest key. */
+  /** Sifts the key at `node` down the max-heap. */
   #sink(node: number, size: number): void {
     const keys = this.#keys
     const key = keys[node]!

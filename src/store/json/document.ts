@@ -1,4 +1,6 @@
-/** JSON document [Table + rule]: the row of JSON among the value types. Its text (json-text.ts) lies where the bytes of a string do. */
+/**
+ * The JSON value type. A document's text (json-text.ts) is stored the same way as a string value.
+ */
 import type { ValueType } from '../collections/value-type.ts'
 import { TYPE_JSON } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'

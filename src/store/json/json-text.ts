@@ -1,13 +1,14 @@
 /**
- * JSON text [Rule]: the one form in which a document is stored: UTF-8 without white space, with strings escaped in one way, and no
- * name twice in an object. Numbers keep their digits, and members their order. JSON.parse would lose both, and make a tree on the heap.
+ * The canonical text format in which JSON documents are stored: UTF-8 with no whitespace, normalized string escapes and
+ * no duplicate member names. Number literals and member order are preserved. JSON.parse would lose both and build a
+ * tree on the heap.
  *
- * Only `compact` checks its input. All other functions take the bytes that it has made.
+ * Only `compact` validates its input. All other functions expect its output.
  */
 import { isUtf8 } from 'node:buffer'
 import { ByteWriter } from '../byte-writer.ts'
 
-/** A command reads the whole document, so its size bounds the time of a command. */
+/** Commands scan the whole document, so this limit also bounds command latency. */
 export const JSON_BYTES_MAX = 16 * 2 ** 20
 export const JSON_DEPTH_MAX = 128
 export const JSON_TOO_LARGE = 'ERR the JSON document would be larger than 16 MiB: split it over several keys'
@@ -37,7 +38,7 @@ export interface MemoryMeter {
 /** The parser remembers the name and the position of each member until its object ends. */
 const MEMBER_BYTES = 256
 
-/** A string is the error reply. */
+/** Validates and canonicalizes JSON text. On failure, returns the error reply as a string. */
 export function compact(source: Buffer, meter?: MemoryMeter): Json | string {
   if (!isUtf8(source)) return 'ERR the value is not valid JSON: it is not UTF-8'
   const compactor = new Compactor(source, meter)
@@ -53,7 +54,7 @@ class Compactor {
   readonly #source: Buffer
   readonly #meter: MemoryMeter | undefined
   readonly #out = new ByteWriter()
-  /** Members of the output, each with its comma, whose name came again. */
+  /** Output ranges (including the trailing comma) of members overridden by a later duplicate name. */
   readonly #dropped: (readonly [start: number, end: number])[] = []
   #at = 0
   #depth = 0
@@ -149,7 +150,7 @@ class Compactor {
     this.#at = end
   }
 
-  /** The next byte that is no white space. */
+  /** Skips whitespace and returns the next byte without consuming it. */
   #peek(): number | undefined {
     let byte = this.#source[this.#at]
     while (byte === 32 || byte === 10 || byte === 13 || byte === 9) byte = this.#source[++this.#at]
@@ -212,7 +213,7 @@ export interface JsonLayout {
   readonly space: Buffer
 }
 
-/** Undefined: the text would be longer than `bytesMax`. */
+/** Pretty-prints a document. Returns undefined if the result would exceed `bytesMax`. */
 export function layOut(
   bytes: Buffer,
   { indent, newline, space }: JsonLayout,

@@ -1,11 +1,11 @@
 /**
- * List node [Data + rule]: one node of a large list: a run of elements (list-run.ts) somewhere in the node's room.
+ * One node of a large list: a run of elements (list-run.ts) at some offset in the node's storage.
  *
- *   node  |....gap....|element|element|element|..gap..|      the room: a cell, or a buffer of its own
+ *   node  |....gap....|element|element|element|..gap..|      storage: an arena cell or a dedicated buffer
  *         ^base       ^start                  ^end    ^limit
  *
- * A node made by pushes at the head has its gap in front, so pushes and pops move no other element. The caller allocates
- * and frees memory, and chains the nodes.
+ * A node filled by pushes at the head keeps its gap at the front, so pushes and pops move no other elements. The caller
+ * manages memory and links the nodes.
  */
 import { runSeek } from './list-run.ts'
 
@@ -15,7 +15,7 @@ export interface ListNode {
   /** Ref of the cell, or 0 when the node has a buffer of its own. */
   ref: number
   buffer: Buffer
-  /** Bounds of the whole room, and of the run in it: absolute offsets in `buffer`. */
+  /** Bounds of the storage (`base`, `limit`) and of the run (`start`, `end`), as absolute offsets into `buffer`. */
   base: number
   limit: number
   start: number
@@ -25,7 +25,7 @@ export interface ListNode {
   next: ListNode | null
 }
 
-/** A node without room, to which its neighbours do not point yet. */
+/** Creates a node with no storage. Its neighbors' links are not updated. */
 export function roomlessNode(previous: ListNode | null, next: ListNode | null): ListNode {
   return { ref: 0, buffer: NO_BYTES, base: 0, limit: 0, start: 0, end: 0, count: 0, previous, next }
 }
@@ -54,7 +54,7 @@ export function cutOut(node: ListNode, at: number, next: number): void {
   node.count--
 }
 
-/** Copies a neighbour's elements before or after those of a node whose room holds both. */
+/** Prepends or appends a neighbor's elements. The node must have capacity for both. */
 export function absorb(node: ListNode, neighbour: ListNode, isBefore: boolean): void {
   const size = neighbour.end - neighbour.start
   if (isBefore) {

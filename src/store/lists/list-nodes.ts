@@ -1,9 +1,9 @@
 /**
- * List nodes [Machine]: a large list as a chain of nodes (list-node.ts), which hold its elements.
+ * A large list, stored as a doubly linked list of nodes (list-node.ts).
  *
- * A full node at an end gets a neighbour, a full one in the middle is split; nodes count their elements, so reaching an
- * index skips whole nodes. This file chooses the node for each element, and allocates the nodes' room: a cell up to
- * list-max-listpack-size, or a buffer for an element too large for a cell.
+ * When an end node is full, a new one is added; a full interior node is split. Nodes track their element count, so
+ * seeking to an index skips whole nodes. A node is backed by a cell of up to list-max-listpack-size, or by a dedicated
+ * buffer if its element is too large for a cell.
  */
 import type { LargeValue } from '../collections/large-value.ts'
 import { type Arena, CELL_BYTES_MAX, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
@@ -15,7 +15,7 @@ const NODE_OVERHEAD_BYTES = 120
 const CHAIN_OVERHEAD_BYTES = 160
 /** The first node starts with this size and doubles: many medium-sized lists must not cost a full node each. */
 const CELL_BYTES_FIRST = 512
-/** Nodes that one call of `vacate` checks: reaching a place means walking over all nodes before it. */
+/** Nodes checked per `vacate` call. Large, because resuming requires walking the list to the cursor. */
 const VACATED_AT_ONCE = 1024
 
 export class ListNodes implements LargeValue {
@@ -31,7 +31,7 @@ export class ListNodes implements LargeValue {
   readonly #nodeBytesMax: number
   readonly #nodeCountMax: number
 
-  /** `nodeSize` as list-max-listpack-size: positive elements per node, or -1..-5 for 4 to 64 KiB. */
+  /** `nodeSize` follows list-max-listpack-size: elements per node if positive, or -1..-5 for 4 to 64 KiB. */
   constructor(arena: Arena, nodeSize: number) {
     this.#arena = arena
     const bytesMax = nodeSize >= 0 ? 8192 : 2048 << Math.min(-nodeSize, 5)
@@ -187,12 +187,12 @@ export class ListNodes implements LargeValue {
     return node === null ? 0 : next
   }
 
-  /** True if the node may take one more element of this size, wherever its gap is. */
+  /** True if another element of this size stays within the node's size and count limits. */
   #admits(node: ListNode, size: number): boolean {
     return node.end - node.start + size <= this.#nodeBytesMax && node.count < this.#nodeCountMax
   }
 
-  /** Room in bytes of a new node for an element of `size`. */
+  /** Capacity in bytes of a new node for an element of `size`. */
   #roomFor(size: number): number {
     if (size > this.#nodeBytesMax) return size
     if (this.head === null || this.#nodeCountMax < 512) return Math.max(size, CELL_BYTES_FIRST)
@@ -200,8 +200,8 @@ export class ListNodes implements LargeValue {
   }
 
   /**
-   * Makes a gap of `size` at an end of the node, unless it has one, by moving the run within its cell or into a larger one.
-   * False if that would cost too much for the room it frees: the caller then adds a node.
+   * Ensures a gap of `size` at one end of the node by moving the run within its cell or into a larger one. Returns
+   * false if the space gained would not justify the copy, in which case the caller adds a node.
    */
   #makeGap(node: ListNode, size: number, atHead: boolean): boolean {
     if ((atHead ? node.start - node.base : node.limit - node.end) >= size) return true
@@ -219,7 +219,7 @@ export class ListNodes implements LargeValue {
     return true
   }
 
-  /** Opens a gap of `size` at offset `at` of a node that admits it; returns the start of the gap. */
+  /** Opens a gap of `size` at offset `at` and returns its start. Requires `#canFit`. */
   #openGap(node: ListNode, at: number, size: number): number {
     const used = node.end - node.start
     if (node.limit - node.base - used < size) {
@@ -269,7 +269,7 @@ export class ListNodes implements LargeValue {
     node.base = base
   }
 
-  /** Moves everything from `at` (element number `index` of the node) on to a new node after it. */
+  /** Moves the elements from offset `at` (element `index` of the node) onward into a new successor node. */
   #split(node: ListNode, at: number, index: number): void {
     const right = this.#insertAfter(node, this.#nodeBytesMax)
     node.buffer.copy(right.buffer, right.base, at, node.end)
@@ -279,7 +279,7 @@ export class ListNodes implements LargeValue {
     node.count = index
   }
 
-  /** Merges two neighbours that together fill at most half a node. */
+  /** Merges two neighbors that together fill at most half a node. */
   #mergeWith(neighbour: ListNode | null, node: ListNode): void {
     if (neighbour === null) return
     const used = node.end - node.start + neighbour.end - neighbour.start
@@ -290,7 +290,7 @@ export class ListNodes implements LargeValue {
     this.#removeFromList(neighbour)
   }
 
-  /** Moves the only remaining node to a smaller cell if it fills less than a quarter of its own. */
+  /** Moves the only remaining node to a smaller cell if it is less than a quarter full. */
   #slim(): void {
     const node = this.head
     if (node === null || node !== this.tail) return

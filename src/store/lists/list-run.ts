@@ -1,12 +1,12 @@
 /**
- * List run [Rule]: adjacent elements of a list in a buffer, readable from both ends.
+ * A run: contiguous list elements in a buffer, traversable in both directions.
  *
  *   element = length u8 | bytes | length u8                          length 0..253
  *           = 254 | length u32 LE | bytes | length u32 LE | 254      longer ones
  *
- * An element is that of a packed list (packed.ts) with its length once more at the end.
- * Small lists are one such run inside their entry's cell, large ones a chain of them (list-nodes.ts). All positions are
- * absolute offsets in the buffer. The caller makes room and keeps the counts.
+ * This is the packed element format (packed.ts) with the length repeated at the end. A small list is a single run in
+ * its entry's cell; a large list is a chain of runs (list-nodes.ts). All positions are absolute buffer offsets. The
+ * caller allocates space and tracks element counts.
  */
 import { LONG, longLength, packedEquals, packedPut, putLongLength } from '../collections/packed.ts'
 
@@ -27,7 +27,7 @@ export function runPrevious(buffer: Uint8Array, end: number): number {
   return last < LONG ? end - 2 - last : end - 10 - longLength(buffer, end - 5)
 }
 
-/** Writes one element at `at`; returns the offset after it. The caller has made room. */
+/** Writes one element at `at` and returns the offset after it. The caller must have reserved the space. */
 export function runPut(
   buffer: Uint8Array,
   at: number,

@@ -1,11 +1,11 @@
 /**
- * List [Rule + table]: reads and changes list entries, in either of their two forms.
+ * The list type, which has two encodings:
  *
  *   small   u16 count | run of elements (list-run.ts) in the entry's cell, up to 128 elements and 1 KiB
- *   large   a chain of nodes behind a handle (list-nodes.ts)
+ *   large   a handle to a chain of nodes (list-nodes.ts)
  *
- * Functions that change a list return its ref, which may be a new one; the caller calls `changed`. The caller also
- * removes the entry of an empty list. Redis' name for both forms is quicklist.
+ * Both are reported as `quicklist`. Mutating functions return the entry's ref, which may have changed. The caller calls
+ * `changed` and removes empty lists.
  */
 import { moveBytes } from '../../../resp/index.ts'
 import type { ByteWriter } from '../byte-writer.ts'
@@ -21,7 +21,7 @@ import { runErase, runNext, runPrevious, runPut, runSeek, runSize } from './list
 
 export const SMALL_COUNT_MAX = 128
 const SMALL_BYTES_MAX = 1024
-/** A large list this small becomes a small one again. Far below the other limits, to avoid frequent conversions. */
+/** Thresholds for converting back to the small encoding. Well below its limits, to avoid frequent conversions. */
 const SHRINK_COUNT_MAX = 48
 const SHRINK_BYTES_MAX = 320
 const HEAD_BYTES = 2
@@ -30,7 +30,7 @@ const SLACK_BYTES_MAX = 256
 const NO_BYTES: Buffer = Buffer.alloc(0)
 const scratch: Buffer = Buffer.alloc(SHRINK_BYTES_MAX)
 
-/** Creates the list of a key that has none, with its first element. */
+/** Creates a one-element list under a key that does not exist yet. */
 export function listCreate(
   space: Keyspace,
   database: number,
@@ -75,7 +75,7 @@ export function listPush(
   return ref
 }
 
-/** Removes `count` elements (not more than there are) from one end. */
+/** Removes `count` elements from one end. `count` must not exceed the list length. */
 export function listDrop(space: Keyspace, ref: number, atHead: boolean, count: number): number {
   if (space.entries.isLarge(ref)) {
     const nodes = nodesOf(space, ref)
@@ -128,7 +128,7 @@ export function listSet(
     const next = runNext(buffer, base + offset)
     const grows = runSize(end - start) - (next - base - offset)
     if (length + grows <= SMALL_BYTES_MAX) {
-      // Growing resizes before the bytes after the element are moved, shrinking resizes after that.
+      // Resize before shifting the trailing bytes when growing, and after when shrinking.
       const from = next - base
       if (grows > 0) ref = space.resizeValue(ref, length + grows, 0)
       const now = space.entries.valueBuffer(ref)
@@ -143,7 +143,10 @@ export function listSet(
   return ref
 }
 
-/** Removes up to `countMax` elements equal to the bytes, starting at one end. The new length shows how many. */
+/**
+ * Removes up to `countMax` elements equal to `bytes`, starting from one end. Compare list lengths to get the number
+ * removed.
+ */
 export function listErase(
   space: Keyspace,
   ref: number,
@@ -177,7 +180,7 @@ export class ListCursor {
   #runEnd = 0
   #node: ListNode | null = null
 
-  /** Goes to the element at `index`, which must be there. */
+  /** Seeks to the element at `index`, which must exist. */
   seek(space: Keyspace, ref: number, index: number): void {
     if (space.entries.isLarge(ref)) {
       const nodes = nodesOf(space, ref)
@@ -195,7 +198,7 @@ export class ListCursor {
     this.#land(base + smallSeek(space, ref, index))
   }
 
-  /** False (and the position stays) at the end of the list. */
+  /** Advances the cursor. Returns false, without moving, at the end of the list. */
   next(): boolean {
     // Both length fields of an element have the same size.
     const at = this.end + this.start - this.#at
@@ -218,7 +221,7 @@ export class ListCursor {
     return packedEquals(this.buffer, this.#at, bytes, start, end)
   }
 
-  /** Drops the references to the list, so that a cursor that is kept does not keep a deleted list in memory. */
+  /** Drops references to the list, so a long-lived cursor does not keep a deleted list in memory. */
   release(): void {
     this.#node = null
     this.buffer = NO_BYTES

@@ -1,16 +1,16 @@
 /**
- * Apart values [Machine]: strings too long for a cell, each in memory of its own under the handle that its entry stores.
+ * Out-of-line storage for strings too long for a cell. The entry stores a handle to the value.
  *
- * Up to SHARING_BYTES_MAX they lie side by side in segments of their own (pages.ts), which can be emptied and given back
- * to the system. The C library's heap would not give them back: it returns only free memory at its very end, where some
- * block always lies. Longer strings come from the system one by one, and return to it by garbage collection.
+ * Values up to POOLED_BYTES_MAX share dedicated segments (pages.ts), which can be evacuated and returned to the OS. The
+ * malloc heap would not return them: it only trims free memory at its end, which is always pinned by some block. Longer
+ * strings are allocated individually and released by garbage collection.
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { EvacuationStats } from './evacuation.ts'
 import { Pages } from './pages.ts'
 import { widened } from './wide-row.ts'
 
-/** Values here are hardly ever shorter than four pages. */
+/** Out-of-line values are rarely shorter than four pages. */
 const PAGE_BYTES = 8192
 /** Longer values would leave large gaps in a segment. */
 const SHARING_BYTES_MAX = 4 * 1024 * 1024
@@ -20,16 +20,16 @@ export const APART_OVERHEAD_BYTES = 160
 export class ApartValues {
   readonly pages = new Pages(PAGE_BYTES, 0)
   readonly #buffers: (Buffer | undefined)[] = []
-  /** A length from a Float64Array would make V8 keep the positions of all readers and writers as floats, for good. */
+  /** Not a Float64Array: a float length would make V8 permanently represent all reader and writer positions as doubles. */
   #lengths = new Uint32Array(16)
-  /** First page of each value; 0: its memory came from the system. */
+  /** First page of each value, or 0 if it was allocated individually. */
   #places = new Uint32Array(16)
   readonly #free: number[] = []
-  /** While segments are being emptied: the next handle to check. */
+  /** The next handle to check during evacuation. */
   #next = 0
   #isEmptying = false
 
-  /** Allocates a value of this length and returns its handle; the bytes are undefined. */
+  /** Allocates an uninitialized value and returns its handle. */
   take(length: number): number {
     const handle = this.#free.pop() ?? this.#buffers.length
     if (handle >= this.#lengths.length) {
@@ -48,7 +48,7 @@ export class ApartValues {
     this.#free.push(handle)
   }
 
-  /** The whole buffer of a value, spare room included; valid until the next change, as refs are. */
+  /** Returns the value's whole buffer, including spare capacity. Like a ref, it is valid until the next change. */
   bufferOf(handle: number): Buffer {
     return this.#buffers[handle]!
   }
@@ -59,12 +59,12 @@ export class ApartValues {
     if (length > this.#buffers[handle]!.length) assertionFailed('A value fits into its buffer.', { length })
     this.#lengths[handle] = length
   }
-  /** All bytes that the value costs. */
+  /** Memory used by the value, including overhead. */
   bytesOf(handle: number): number {
     return this.#buffers[handle]!.length + APART_OVERHEAD_BYTES
   }
 
-  /** Moves the value to a buffer of another length, with as many bytes as fit. */
+  /** Moves the value to a buffer of the given length, truncating it if necessary. */
   reallocate(handle: number, length: number): void {
     const old = this.#buffers[handle]!
     const page = this.#places[handle]!

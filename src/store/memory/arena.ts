@@ -1,16 +1,16 @@
 /**
- * Arena [Machine]: memory outside the V8 heap, allocated in cells of fixed size classes.
+ * Slab allocator for memory outside the V8 heap, handed out as cells of fixed size classes.
  *
- * A reference (`ref`) is a number of 16-byte units, so 31 bits reach 32 GiB; 0 means "none". Its upper bits are the
- * segment, whose memory comes in pages of 128 KiB (pages.ts). A page serves one size class while any of its cells is
- * live, and returns to the common pool when the last one is freed, so a change of value sizes does not strand memory.
+ * A reference (`ref`) is an offset in 16-byte units, so 31 bits address 32 GiB; 0 is the null ref. Its upper bits
+ * select the segment, which is divided into 128 KiB pages (pages.ts). A page serves one size class while it has live
+ * cells and returns to the shared pool when the last one is freed, so a shift in value sizes does not strand memory.
  *
  *   page of class 48 B |cell|cell|free->cell|...|untouched|
  *
- * The first word of a free cell names the next free cell of its page; the last one names itself.
+ * The first word of a free cell points to the next free cell in its page; the last one points to itself.
  *
- * A block larger than a cell takes adjacent whole pages (a run). To compact data, pages are set aside: they get no new
- * cells while the owners of the old cells move them elsewhere.
+ * A block larger than a cell takes contiguous whole pages (a run). For compaction, pages are marked for evacuation:
+ * they serve no new allocations while their live cells are moved elsewhere.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { FIRST_SEGMENT_BYTES, PAGE_BYTES, Pages, SEGMENT_MASK, SEGMENT_SHIFT, UNIT_BYTES } from './pages.ts'
@@ -22,11 +22,11 @@ export { ARENA_BYTES_MAX, PAGE_BYTES, SEGMENT_MASK, SEGMENT_SHIFT, UNIT_BYTES } 
 export const CELL_BYTES_MAX = 1 << 15
 
 const PAGE_SHIFT = 13
-/** A page with a larger share of live cells counts as full: moving them would gain too little. */
+/** Pages with higher occupancy are not worth evacuating. */
 const SPARSE_SHARE_MAX = 7 / 8
 /** Class of a page that is free, or part of a run. */
 const NO_CLASS = 255
-/** Up to here a loop is faster than calling into the engine. */
+/** Up to this size, a copy loop is faster than calling the built-in. */
 const LOOP_BYTES_MAX = 256
 
 /** Units of a cell per class: steps of one unit up to 512 B, then eight steps per doubling up to 32 KiB. */
@@ -64,16 +64,16 @@ export class Arena {
   /** Cells moved since start. */
   movedCount = 0
 
-  // One element per page, and room for more.
+  // Per-page metadata, grown on demand.
   #pageClass = new Uint8Array(this.pages.end).fill(NO_CLASS)
   #pageLive = new Uint16Array(this.pages.end)
   #pageTouched = new Uint16Array(this.pages.end)
   #pageFree = new Uint32Array(this.pages.end)
-  /** The next page of its class with a free cell. A page set aside points to itself. */
+  /** The next page of the same class with a free cell. A page being evacuated points to itself. */
   #pageNext = new Uint32Array(this.pages.end)
   #pagePrevious = new Uint32Array(this.pages.end)
   readonly #classHead = new Uint32Array(CLASS_COUNT)
-  // Scratch arrays of `setSparseAside` and `cellsOf`.
+  // Scratch arrays for `markSparsePages` and `cellsOf`.
   readonly #pagesByLive = new Uint32Array(PAGE_CELLS_MAX + 1)
   readonly #isFreeCell = new Uint8Array(PAGE_CELLS_MAX)
 
@@ -96,7 +96,7 @@ export class Arena {
       ref = (page << PAGE_SHIFT) + touched * units
       this.#pageTouched[page] = touched + 1
     }
-    // With an old ref in its first word, `free` would have to search for this cell.
+    // Clear the stale free-list link, which would trigger the slow double-free check in `free`.
     this.u32[ref >>> SEGMENT_SHIFT]![(ref & SEGMENT_MASK) << 2] = 0
     this.usedBytes += units << 4
     const live = this.#pageLive[page]! + 1
@@ -141,7 +141,7 @@ export class Arena {
     return moved
   }
 
-  /** Adjacent whole pages for a rare block above CELL_BYTES_MAX, at most a segment. Freed by `freeRun`. */
+  /** Allocates contiguous pages, at most one segment, for the rare block above CELL_BYTES_MAX. Free it with `freeRun`. */
   allocateRun(byteCount: number): number {
     const count = Math.ceil(byteCount / PAGE_BYTES)
     const page = this.pages.take(count)
@@ -161,8 +161,9 @@ export class Arena {
   }
 
   /**
-   * Sorts the pages of a class with free cells so that the fullest are filled first. Sets aside at most `count` of the
-   * emptiest, whose cells fit into the rest, and appends them to `into`, which may hold pages set aside earlier.
+   * Sorts a class's partially filled pages so the fullest are allocated from first. Marks up to `count` of the emptiest
+   * for evacuation, provided their cells fit into the rest, and appends them to `into`, which may contain previously
+   * marked pages.
    */
   setSparseAside(sizeClass: number, count: number, into: number[]): void {
     const cells = Math.floor(PAGE_CELLS_MAX / CLASS_UNITS[sizeClass]!)
@@ -197,7 +198,10 @@ export class Arena {
     }
   }
 
-  /** Sets aside all pages of the emptiest segments and appends them to `into`; each segment is released with its last page. */
+  /**
+   * Marks all pages of the emptiest segments for evacuation and appends them to `into`. A segment is released with its
+   * last page.
+   */
   setSegmentsAside(into: number[]): void {
     const before = into.length
     this.pages.closeSparse(into)
@@ -209,18 +213,18 @@ export class Arena {
     }
   }
 
-  /** True if the page is set aside: it gets no new cells, its live cells are to be moved, and the last one frees the page. */
+  /** True if the page is marked for evacuation: it serves no allocations and is freed once its live cells have moved. */
   isAside(page: number): boolean {
     return this.#pageNext[page] === page
   }
 
-  /** True if this cell or run lies in a page set aside and is to be moved. */
+  /** True if this cell or run is in a page marked for evacuation. */
   isLeaving(ref: number): boolean {
     const page = ref >>> PAGE_SHIFT
     return this.#pageNext[page] === page
   }
 
-  /** Opens pages whose cells could not all be moved, and their segments, for new cells again. */
+  /** Makes pages that could not be fully evacuated, and their segments, available for allocation again. */
   putBack(pages: readonly number[]): void {
     for (const page of pages) {
       if (!this.isAside(page)) continue
@@ -231,7 +235,7 @@ export class Arena {
     this.pages.reopen()
   }
 
-  /** Lists the live cells of a page from a ref on; returns their number. */
+  /** Lists a page's live cells, starting at `fromRef`, and returns the count. */
   cellsOf(page: number, fromRef: number, into: Uint32Array): number {
     if (this.#pageClass[page] === NO_CLASS) return 0
     const units = CLASS_UNITS[this.#pageClass[page]!]!
@@ -258,14 +262,17 @@ export class Arena {
     this.pages.reset()
   }
 
-  /** 0: this is the last free cell of its page. */
+  /** Returns the next cell in the page's free list, or 0 at the end. */
   #nextFree(ref: number): number {
     const next = this.u32[ref >>> SEGMENT_SHIFT]![(ref & SEGMENT_MASK) << 2]!
     if ((next ^ ref) >>> PAGE_SHIFT !== 0) assertionFailed('Nothing writes to a free cell.', { ref })
     return next === ref ? 0 : next
   }
 
-  /** The data of a live cell looks like the ref of a free one once in 2^19 times. Only the list of free cells can tell the difference. */
+  /**
+   * Detects double frees. Live data resembles a free-list link with probability 2^-19, so only walking the list is
+   * conclusive.
+   */
   #assertLive(ref: number, page: number): void {
     if (this.#pageClass[page] === NO_CLASS) assertionFailed('A freed cell must be in a cell page.', { ref })
     for (let free = this.#pageFree[page]!; free !== 0; free = this.#nextFree(free))
@@ -304,7 +311,7 @@ export class Arena {
   }
 
   #addToList(page: number, sizeClass: number): void {
-    // A full page that was set aside stays aside.
+    // A page being evacuated must not rejoin the list when one of its cells is freed.
     if (this.#pageNext[page] === page) return
     const head = this.#classHead[sizeClass]!
     this.#pageNext[page] = head

@@ -1,7 +1,7 @@
 /**
- * Defragmentation [Machine]: decides when to compact memory, and how much time to spend. As in Redis it starts when the
- * waste (memory taken from the system less live cells) exceeds both a limit in bytes and a percentage of the used memory.
- * It then takes a share of the time since its last run that grows with the waste. evacuation.ts moves the data.
+ * Active defragmentation: decides when to compact memory and how much time to spend. As in Redis, it starts when wasted
+ * memory (committed memory minus live cells) exceeds both a byte threshold and a percentage of used memory. Its duty
+ * cycle grows with the waste. evacuation.ts moves the data.
  */
 import type { HashIndex } from '../index/hash-index.ts'
 import type { Keyspace } from '../keyspace.ts'
@@ -18,7 +18,7 @@ export interface DefragmentationSettings {
 }
 
 export interface DefragmentationStats extends EvacuationStats {
-  /** Time from the start of each round to its end. */
+  /** Total elapsed time of all completed rounds. */
   totalUs: number
 }
 
@@ -26,14 +26,14 @@ export function freshDefragmentationStats(): DefragmentationStats {
   return { moved: 0, stuck: 0, pages: 0, totalUs: 0 }
 }
 
-/** Time between two runs while there is work: many short runs delay no client noticeably. */
+/** Interval between runs while there is work. Many short runs keep client latency low. */
 export const DEFRAGMENTATION_MS = 10
-/** Upper limit of the time that a run takes its share of, however long ago the last run was. */
+/** Caps the elapsed time from which a run's budget is computed. */
 const CATCH_UP_US_MAX = 20_000
-/** Pause after a round. It doubles after each round without a gain, up to sixteen times this. */
+/** Pause after a round. Doubles after each round that frees nothing, up to COOLDOWN_US_MAX. */
 const REST_US = 1_000_000
 const REST_US_MAX = 16 * REST_US
-/** Tables of the index checked between two readings of the clock. */
+/** Index tables checked between clock reads. */
 const TABLES_PER_STEP = 16
 
 export class Defragmentation {
@@ -46,7 +46,7 @@ export class Defragmentation {
     cycleMaxPercent: 25,
   }
   readonly stats = freshDefragmentationStats()
-  /** Current share of the time, in percent; 0 = idle. */
+  /** Current duty cycle in percent; 0 = idle. */
   effortPercent = 0
   readonly #space: Keyspace
   readonly #monotonicUs: () => number
@@ -76,7 +76,7 @@ export class Defragmentation {
     ]
   }
 
-  /** Bytes taken from the system that hold no data. */
+  /** Committed bytes that hold no data. */
   get wasteBytes(): number {
     const { arena, entries, index } = this.#space
     const { pages } = entries.apart
@@ -90,7 +90,7 @@ export class Defragmentation {
     return this.effortPercent === 0 ? 0 : this.#lastRunUs - this.#startUs
   }
 
-  /** Works for its share of the time since the last call. No caller may hold a ref across this. */
+  /** Runs for `effortPercent` of the time since the last call. Invalidates all refs. */
   run(): void {
     const nowUs = this.#monotonicUs()
     const sinceUs = Math.min(nowUs - this.#lastRunUs, CATCH_UP_US_MAX)

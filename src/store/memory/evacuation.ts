@@ -1,20 +1,23 @@
 /**
- * Evacuation [Machine]: compacts the data of one arena, in rounds of small steps.
+ * Compacts one arena incrementally. Each round evacuates:
  *
- *   1  of each cell size, set aside the emptiest pages whose cells fit into the other pages
- *   2  then the emptiest segments: the memory of a segment returns to the system with its last page
+ * 1. For each size class, the emptiest pages whose cells fit into the other pages.
+ * 2. The emptiest segments. A segment is returned to the OS once its last page is freed.
  *
- * Cells in pages set aside are moved to other pages. An entry is moved at once, as its cell holds its key. A cell inside
- * a large collection has no reference back to its collection. So if such cells remain, all collections are visited, once
- * for all pages. Cells that cannot be moved stay, and their page takes new cells again.
+ * An entry can be moved directly, because its cell contains its key. A cell inside a large collection has no back
+ * pointer, so if such cells remain, all collections are scanned in a single pass for all pages. If a cell cannot be
+ * moved, its page is reopened for allocation.
  */
 import { type Arena, CLASS_COUNT, PAGE_CELLS_MAX } from './arena.ts'
 
 /** The owners of the arena's cells. */
 export interface CellOwners {
-  /** Moves the data of this cell if the cell alone identifies its owner; null: no cell of this arena does. */
+  /** Moves a cell whose contents identify its owner. Null if this arena has no such cells. */
   readonly relocate: ((ref: number) => boolean) | null
-  /** Moves some of the other cells out of pages set aside; false if all owners were visited. The next call then starts again. */
+  /**
+   * Moves a batch of the remaining cells out of marked pages. Returns false once all owners have been visited; the next
+   * call starts over.
+   */
   vacate(): boolean
 }
 
@@ -27,18 +30,18 @@ export interface EvacuationStats {
   stuck: number
 }
 
-/** Pages of one cell size set aside at a time: their free cells cannot be used meanwhile. */
+/** Pages of one size class marked at a time. Their free cells are unusable while marked. */
 const PAGES_PER_CHOICE = 64
-/** Cells moved between two readings of the clock. */
+/** Cells moved between clock reads. */
 const CELLS_PER_STEP = 16
-/** Visit all collections only if at least this share of the pages in use depends on it. */
+/** Scan all collections only if they pin more than this fraction of the pages in use. */
 const WORTHY_SHARE = 1 / 32
 
 export class Evacuation {
   readonly #arena: Arena
   readonly #residents: CellOwners
   readonly #stats: EvacuationStats
-  /** The parts of a round: each begins once the pages set aside were processed cell by cell. */
+  /** The phases of a round. Each starts after all marked pages have been processed cell by cell. */
   readonly #parts: readonly (() => void)[]
   #nextPart = 0
   readonly #pages: number[] = []
@@ -47,7 +50,7 @@ export class Evacuation {
   #sizeFrom = 0
   /** True while the collections are being visited. */
   #isVacating = false
-  /** Live cells of the current page from `#fromRef` on; none: the page has to be listed again. */
+  /** Live cells of the current page, starting at `#fromRef`. Listed again when `#cellCount` is 0. */
   readonly #cells = new Uint32Array(PAGE_CELLS_MAX)
   #cellCount = 0
   #nextCell = 0
@@ -72,7 +75,7 @@ export class Evacuation {
     this.#cellCount = 0
   }
 
-  /** Does one small step; false if the round is over. No caller may hold a ref across this. */
+  /** Performs one small step and returns false when the round is complete. Invalidates all refs. */
   step(): boolean {
     const before = this.#arena.movedCount
     const part = this.#parts[this.#nextPart]
@@ -111,8 +114,8 @@ export class Evacuation {
   }
 
   /**
-   * Sets aside a few pages at a time. If elements of collections remain in them, sets aside all other sparse pages too:
-   * the collections are visited only once.
+   * Marks a few pages at a time. If collection elements pin them, marks all other sparse pages too, so the collections
+   * are scanned only once.
    */
   #chooseSparse(sizeClass: number): void {
     const before = this.#pages.length
@@ -123,7 +126,7 @@ export class Evacuation {
     else this.#sizeFrom = this.#pages.length
   }
 
-  /** Visits the collections if they hold more than this share of the pages in use. */
+  /** Starts a scan of the collections if they pin more than `fraction` of the pages in use. */
   #vacate(share: number): void {
     this.#isVacating = this.#leftCount() > this.#arena.pagesInUse * share
   }
@@ -134,7 +137,7 @@ export class Evacuation {
     return count
   }
 
-  /** Counts the emptied pages and puts back the others. */
+  /** Counts the emptied pages and reopens the others. */
   #finishPages(): void {
     const left = this.#leftCount()
     this.#stats.stuck += left

@@ -1,6 +1,6 @@
 /**
- * Held memory [Rule]: the memory that a keyspace has taken from the system, which is more than the data in it. Includes
- * tombstones, which do not count for maxmemory.
+ * Reports the memory a keyspace has obtained from the OS, which exceeds the size of its data. Includes tombstones,
+ * which do not count toward maxmemory.
  */
 import type { Keyspace } from '../keyspace.ts'
 import { releaseAll } from '../reusable.ts'
@@ -10,9 +10,9 @@ import type { Pages } from './pages.ts'
 export interface HeldMemory {
   /** Requested bytes: cells, regions of the index, long strings, objects. */
   readonly allocatedBytes: number
-  /** Allocated bytes and the unused rest of their pages. */
+  /** Allocated bytes plus the unused remainder of their pages. */
   readonly activeBytes: number
-  /** Active bytes and free pages that are still committed. */
+  /** Active bytes plus free pages that are still committed. */
   readonly residentBytes: number
 }
 
@@ -37,7 +37,7 @@ export function reservedBytes(space: Keyspace): number {
   return bytes
 }
 
-/** Releases segments of which no page was taken since the last call. Between commands only. */
+/** Releases segments that have stayed empty since the last call. Call only between commands. */
 export function dropIdleSegments(space: Keyspace): void {
   releaseAll()
   for (const pages of pagesOf(space)) pages.dropIdle()

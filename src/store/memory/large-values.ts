@@ -1,11 +1,11 @@
 /**
- * Large values [Machine]: the collections too large for a cell, each under the handle that its entry stores. Frees
- * removed collections in small steps, and moves the cells of live ones out of pages set aside.
+ * Handle table for collections too large for a cell; the entry stores the handle. Frees removed collections
+ * incrementally and relocates the cells of live ones during defragmentation.
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { LargeValue } from '../collections/large-value.ts'
 
-/** Collections checked per call while they have nothing to move. */
+/** Maximum number of collections checked per `vacate` call. */
 const LOOKED_AT_ONCE = 64
 
 export class LargeValues {
@@ -13,7 +13,7 @@ export class LargeValues {
   readonly #values: (LargeValue | undefined)[] = []
   readonly #bytes: number[] = []
   readonly #free: number[] = []
-  // Where `vacate` continues: the collection, and the place in it.
+  // Where `vacate` resumes: the collection, and the cursor within it.
   #handle = 0
   #place = 0
 
@@ -29,7 +29,7 @@ export class LargeValues {
     return this.#values[handle]!
   }
 
-  /** Notes the collection's bytes outside the arena; returns the growth since the last call. */
+  /** Records the collection's size outside the arena and returns the growth since the last call. */
   account(handle: number): number {
     const { bytes } = this.#values[handle]!
     const grown = bytes - this.#bytes[handle]!
@@ -37,7 +37,7 @@ export class LargeValues {
     return grown
   }
 
-  /** Removes the collection; returns its last noted bytes. */
+  /** Removes the collection and returns its last recorded size. */
   remove(handle: number): number {
     const value = this.#values[handle]
     if (value === undefined) assertionFailed('A collection is removed only once.', { handle })
@@ -47,7 +47,7 @@ export class LargeValues {
     return this.#bytes[handle]!
   }
 
-  /** Moves some cells out of pages set aside; false if all collections have been visited. */
+  /** Moves some cells out of pages being evacuated. Returns false once all collections have been visited. */
   vacate(): boolean {
     for (let looks = 0; looks < LOOKED_AT_ONCE; looks++) {
       if (this.#handle >= this.#values.length) {
@@ -62,7 +62,7 @@ export class LargeValues {
     return true
   }
 
-  /** The arena was reset: all memory is free already. */
+  /** Call after an arena reset, which has already freed all memory. */
   forget(): void {
     this.#values.length = this.#bytes.length = 0
     this.#free.length = 0
@@ -71,15 +71,12 @@ export class LargeValues {
   }
 }
 
-/** Elements freed when the collection is removed, and in each later step: more would be a noticeable delay. */
+/** Elements freed on removal, and per later step. More would cause noticeable latency. */
 const FREED_AT_ONCE = 4096
 const FREED_A_STEP = 1024
-/** A larger collection is not touched at its removal: its first elements lie far apart, which is slow as well. */
+/** Freeing a larger collection is deferred entirely: even its first elements are scattered in memory and slow to free. */
 const LONG_BYTES = 262_144
-/**
- * With so many untouched collections waiting, each further removal frees elements itself, so that removals cannot outrun
- * freeing.
- */
+/** Once this many collections are queued, each removal frees some elements itself, so removals cannot outpace freeing. */
 const UNTOUCHED_MAX = 64
 
 /**
@@ -96,7 +93,7 @@ class LazyFree {
     return this.#waiting.length
   }
 
-  /** Takes over a collection that has no references any more. */
+  /** Takes ownership of a collection that is no longer referenced. */
   take(value: LargeValue): void {
     const isLong = value.bytes + value.arenaBytes > LONG_BYTES
     const isUntouched = isLong && this.#waiting.length < UNTOUCHED_MAX
@@ -113,7 +110,7 @@ class LazyFree {
     return last !== undefined
   }
 
-  /** The arena was reset: all memory is free already. */
+  /** Call after an arena reset, which has already freed all memory. */
   forget(): void {
     this.#waiting.length = 0
   }

@@ -1,15 +1,14 @@
 /**
- * Pages [Machine]: the memory of one purpose, in segments of 64 MiB that are taken from the system and released one by
- * one.
+ * Page allocator backed by 64 MiB segments, which are obtained from and returned to the OS individually.
  *
  * A segment is reserved as a whole; the kernel commits only the parts that are touched. The first segment, which may be
- * all that is ever needed, is short or empty. The lowest free page is always taken next, so that data gathers at the
- * front:
+ * all that is ever needed, is small or empty. The lowest free page is always allocated first, so data concentrates at
+ * the front:
  *
- *   segment 0 |page|page|   1 |page|free|page|...   2 |free|free|...   <- no page taken for a while: released
+ *   segment 0 |page|page|   1 |page|free|page|...   2 |free|free|...   <- unused for a while: released
  *
- * Sparse segments are closed in order to empty them: pages freed there are not taken again, and the segment is released
- * with its last page. Released memory returns to the system only when V8 has collected the segment's ArrayBuffer.
+ * Sparse segments are closed for evacuation: their freed pages are not reused, and the segment is released with its
+ * last page. Released memory returns to the OS only after V8 has collected the segment's ArrayBuffer.
  */
 import { withView } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
@@ -21,11 +20,11 @@ export const SEGMENT_SHIFT = 22
 export const SEGMENT_MASK = (1 << SEGMENT_SHIFT) - 1
 export const ARENA_BYTES_MAX = 2 ** 35
 
-/** Larger than any block that the C library takes from its own heap, which may keep freed memory. */
+/** Larger than any block that malloc serves from its own heap, which may retain freed memory. */
 const SEGMENT_BYTES = (1 << SEGMENT_SHIFT) * UNIT_BYTES
 /**
- * What the C library adds to a block. Together a segment is a multiple of the huge page size: the system aligns only such
- * blocks to huge pages. So the last page of a segment is incomplete, and is never used.
+ * malloc's per-block overhead. A segment plus this overhead must be a multiple of the huge page size, or the OS will
+ * not align it to huge pages. The last page of a segment is therefore incomplete and never used.
  */
 const LIBRARY_BYTES = 32
 const SEGMENTS_MAX = ARENA_BYTES_MAX / SEGMENT_BYTES
@@ -50,7 +49,7 @@ export class Pages {
   readonly u32: Uint32Array[] = []
   readonly f64: Float64Array[] = []
   takenCount = 0
-  /** Pages that were taken at least once and not released: the memory that the kernel has committed. */
+  /** Pages allocated at least once and not released, i.e. memory the kernel has committed. */
   touchedCount = 0
   /** Bytes of all segments, touched or not. */
   reservedBytes = 0
@@ -63,7 +62,7 @@ export class Pages {
   /** No run of `#runCount` free pages begins before this page. */
   #runFrom = 0
   #runCount = 0
-  // Per segment: pages taken, pages touched, was it free at the last `dropIdle`, is it closed.
+  // Per segment: pages allocated, pages touched, whether it was empty at the last `dropIdle`, and whether it is closed.
   readonly #taken = new Uint16Array(SEGMENTS_MAX)
   readonly #touched = new Uint16Array(SEGMENTS_MAX)
   readonly #isIdle = new Uint8Array(SEGMENTS_MAX)
@@ -82,10 +81,10 @@ export class Pages {
     return this.#state.length
   }
 
-  /** Takes `count` adjacent pages (at most a segment) and returns the first; their content is undefined. */
+  /** Allocates `count` contiguous, uninitialized pages (at most a segment) and returns the first. */
   take(count: number): number {
     if (!(count >= 1 && count < this.#pagesEach)) assertionFailed('A run fits into a segment.', { count })
-    // The short first segment lies in the heap of the C library, where it takes memory even if it is not touched.
+    // Created lazily: the small first segment comes from the malloc heap, where it uses memory even if untouched.
     if (this.reservedBytes === 0 && this.#firstSegmentBytes > 0) this.#add(0, this.#firstSegmentBytes)
     let page = count === 1 ? this.#state.indexOf(FREE, this.#firstFree) : this.#findRun(count)
     if (page === -1) page = this.#addNext()
@@ -128,7 +127,7 @@ export class Pages {
     return this.#isClosed[Math.floor(page / this.#pagesEach)] === 1
   }
 
-  /** Releases segments of which no page was taken since the last call. */
+  /** Releases segments that have stayed empty since the last call. */
   dropIdle(): void {
     for (let segment = 1; segment < this.bytes.length; segment++) {
       if (!this.#isEmpty(segment)) continue
@@ -138,8 +137,8 @@ export class Pages {
   }
 
   /**
-   * Closes the emptiest segments whose taken pages fit into the free pages of the others, and appends these pages to
-   * `into`. Closes none while another segment is empty and about to be released: pages might be moved into it.
+   * Closes the emptiest segments whose allocated pages fit into the free pages of the others, and appends those pages
+   * to `into`. Does nothing while an empty segment is awaiting release, since pages might be moved into it.
    */
   closeSparse(into: number[]): void {
     const sparse: number[] = []
@@ -153,7 +152,8 @@ export class Pages {
     sparse.sort((a, b) => this.#taken[a]! - this.#taken[b]! || b - a)
     for (const segment of sparse) {
       const touched = this.#touched[segment]!
-      // Without room elsewhere the pages move to new memory. That is worth it if at most half of the segment is used.
+      // Without free pages elsewhere, evacuation commits new memory. That pays off only if the segment is at most half
+      // full.
       if (touched > freeCount && this.#taken[segment]! * 2 > touched) return
       freeCount = Math.max(0, freeCount - touched)
       this.#close(segment, into)
@@ -199,7 +199,7 @@ export class Pages {
     }
   }
 
-  /** Notes a free page; a run of free pages may begin before it. */
+  /** Updates the search hints for a freed page, which may extend a free run that starts before it. */
   #noteFree(page: number): void {
     this.#firstFree = Math.min(this.#firstFree, page)
     this.#runFrom = Math.min(this.#runFrom, Math.max(0, page - this.#runCount))

@@ -1,4 +1,6 @@
-/** Wide row [Rule]: copies a typed array that became too short into a longer one. */
+/**
+ * Grows a typed array by copying it into a larger one.
+ */
 export function widened<Row extends Uint8Array | Uint16Array | Uint32Array | Float64Array>(
   narrow: Row,
   wide: Row,

@@ -1,10 +1,10 @@
 /**
- * Integer set [Rule]: sets of integers as one sorted run in their entry's cell, with binary search.
+ * The intset encoding: a sorted array of integers in the entry's cell, accessed by binary search.
  *
  *   u8 width | values, little endian, `width` (2, 4 or 8) bytes each, ascending
  *
- * All values have the width of the widest; adding a wider value widens them all. Functions read (buffer, start, length)
- * and write in place; the caller makes room.
+ * All values share one width; adding a wider value widens them all. Functions operate in place on (buffer, start,
+ * length). The caller allocates the space.
  */
 import { Integer64 } from '../strings/integer64.ts'
 
@@ -34,13 +34,13 @@ export function integerSearch(buffer: Uint8Array, start: number, length: number,
   return -1 - low
 }
 
-/** Bytes of the run with one more value of the given width. */
+/** Encoded size after adding one value of the given width. */
 export function integerLengthWith(buffer: Uint8Array, start: number, length: number, width: number): number {
   if (length === 0) return 1 + width
   return 1 + (integerCount(buffer, start, length) + 1) * Math.max(width, buffer[start]!)
 }
 
-/** Inserts before `index`; `length` is the old length. The caller has made room as `integerLengthWith` tells. */
+/** Inserts before `index`. `length` is the old length; the caller must have reserved `integerLengthWith` bytes. */
 export function integerInsert(
   buffer: Uint8Array,
   start: number,

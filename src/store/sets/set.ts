@@ -1,12 +1,12 @@
 /**
- * Set [Machine without state of its own]: members inside one entry, in one of three forms.
+ * The set type, which has three encodings:
  *
- *   integers   all members are integers: a sorted run in the cell (FLAG_INTEGERS)     `intset` in Redis
- *   packed     a few short members, packed in the cell                                `hashtable`
- *   table      an element table                                                       `hashtable`
+ *   integers   only integers: a sorted array in the cell (FLAG_INTEGERS)     reported as `intset`
+ *   packed     a few short members, packed in the cell                       reported as `hashtable`
+ *   table      an element table                                              reported as `hashtable`
  *
- * Forms change only downwards in this list, as in Redis. Functions take (space, ref) and return the ref that is valid
- * afterwards; the caller stamps changes and removes empty sets.
+ * As in Redis, conversions only go down this list. Mutating functions take (space, ref) and return the entry's new ref.
+ * The caller stamps the new version and removes empty sets.
  */
 import type { ByteReader, ByteWriter } from '../byte-writer.ts'
 import { createFromDraft, draftElements } from '../collections/draft.ts'
@@ -19,10 +19,10 @@ import type { Keyspace } from '../keyspace.ts'
 import { Integer64 } from '../strings/integer64.ts'
 import * as I from './integer-set.ts'
 
-/** Redis 7.0 has no packed sets, so this limit is our own: up to here a walk costs less than a table. */
+/** Redis 7.0 has no packed sets, so this limit is our own. Up to this size, a linear scan is cheaper than a table. */
 const PACKED_COUNT_MAX = 128
 const PACKED_MEMBER_BYTES_MAX = 64
-/** Longer runs cost more to keep sorted than a table, so set-max-intset-entries is capped here. */
+/** Keeping a larger array sorted costs more than a table, so set-max-intset-entries is capped at this value. */
 const INTEGER_COUNT_MAX = 1 << 16
 /** Members fetched at a time by a walk that may end early. */
 const PORTION_COUNT = 4096
@@ -49,7 +49,7 @@ export function setHas(
   return wanted.parse(member, start, end) && I.integerSearch(buffer, from, length, wanted) >= 0
 }
 
-/** Adds a member; 0 if it was there already. The bytes must not lie in this entry. */
+/** Adds a member and returns the new ref, or 0 if it already exists. `member` must not point into this entry. */
 export function setAdd(space: Keyspace, ref: number, member: Uint8Array, start: number, end: number): number {
   const entries = space.entries
   if (space.entries.isLarge(ref)) return addToTable(space, ref, member, start, end)
@@ -117,7 +117,7 @@ function integersMax(space: Keyspace): number {
   return Math.min(space.limits.setIntsetEntries, INTEGER_COUNT_MAX)
 }
 
-/** Adds `wanted` to a set of integers. */
+/** Adds the value in `parsed` to an intset. */
 function addInteger(space: Keyspace, ref: number): number {
   const entries = space.entries
   const length = entries.valueLength(ref)
@@ -137,7 +137,7 @@ function addPlain(space: Keyspace, ref: number, member: Uint8Array, start: numbe
   const length = entries.valueLength(ref)
   if (packedFind(entries.valueBuffer(ref), entries.valueStart(ref), length, 1, member, start, end) !== -1)
     return 0
-  // A member takes one byte at least, so most sets need not be counted.
+  // A member takes at least one byte, so the length check avoids counting for most sets.
   const isFull = length >= PACKED_COUNT_MAX && countElements(space, ref) >= PACKED_COUNT_MAX
   if (isFull || end - start > PACKED_MEMBER_BYTES_MAX) {
     return addToTable(space, becomeTable(space, ref), member, start, end)
@@ -154,7 +154,7 @@ function addToTable(space: Keyspace, ref: number, member: Uint8Array, start: num
   return ref
 }
 
-/** Converts a set of integers to one of the other forms. */
+/** Converts an intset to the packed or table encoding. */
 function leaveIntegers(space: Keyspace, ref: number): number {
   if (countElements(space, ref) > PACKED_COUNT_MAX) return becomeTable(space, ref)
   const packed = Buffer.allocUnsafe(PACKED_COUNT_MAX * PACKED_INTEGER_BYTES_MAX)
@@ -174,7 +174,7 @@ function write(space: Keyspace, ref: number, out: ByteWriter): void {
   eachElement(space, ref, (bytes, start, end) => out.sized(bytes, start, end))
 }
 
-/** The next member stays unread. */
+/** Checks whether the next member is an integer, without consuming it. */
 function isIntegerNext(input: ByteReader): boolean {
   const { position } = input
   input.sized()

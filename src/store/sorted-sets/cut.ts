@@ -1,9 +1,9 @@
 /**
- * Cut [Data]: a position between two elements of a sorted set, given by a score, by member bytes, by both, or by neither
- * (front and back). Every range command needs two cuts, and for each the number of elements below it.
+ * A cut is a range boundary: a position between two elements of a sorted set, defined by a score, a member, both, or
+ * neither (front and back). A range command uses two cuts and the number of elements below each.
  *
- * An element equal to the bound of a cut lies below the cut only if the cut is inclusive. A cut refers to bytes that it
- * does not own: set it again before each use.
+ * An element equal to the bound is below the cut only if the cut is inclusive. A cut does not own its bytes, so set it
+ * again before each use.
  */
 const nothing: Uint8Array = new Uint8Array(0)
 

@@ -1,6 +1,6 @@
 /**
- * Large sorted set [Machine]: a sorted set too large for its cell. The element table finds the score of a member, the
- * ranked tree its rank; both hold the same elements. Set algebra also collects its results in one.
+ * A sorted set too large for its cell. The element table maps members to scores and the ranked tree maps them to ranks;
+ * both reference the same elements. Also used to accumulate the results of set operations.
  */
 import { ElementTable } from '../collections/element-table.ts'
 import type { LargeValue } from '../collections/large-value.ts'

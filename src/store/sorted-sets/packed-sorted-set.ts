@@ -1,10 +1,10 @@
 /**
- * Packed sorted set [Rule]: a small sorted set as one run of bytes in its entry's cell, in order of (score, member):
+ * The packed encoding of a small sorted set, stored in its entry's cell and ordered by (score, member):
  *
  *   count u32 LE | { score f64 LE | member as a packed element }*
  *
- * Functions read and write (buffer, start, length); the caller makes room. The position of an element is its offset from
- * the start, never 0, so 0 means "not there". Minus zero is stored as zero, as in Redis' listpack form.
+ * Functions operate on (buffer, start, length); the caller allocates the space. An element's position is its offset
+ * from the start and is never 0, so 0 means "not found". Negative zero is stored as zero, as in a Redis listpack.
  */
 import {
   packedBody,
@@ -96,7 +96,7 @@ export function seekCut(buffer: Buffer, start: number, length: number, cut: Cut)
   return at - start
 }
 
-/** Writes an element at absolute offset `at`; returns the offset after it. The caller has made room. */
+/** Writes an element at absolute offset `at` and returns the offset after it. The caller must have reserved the space. */
 export function putElement(
   buffer: Buffer,
   at: number,

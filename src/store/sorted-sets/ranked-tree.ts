@@ -1,10 +1,10 @@
 /**
- * Ranked tree [Machine]: the elements of a large sorted set in the order (score, member bytes): a counted B+tree whose
- * nodes are cells of the arena, so a set of ten million members is no work for the garbage collector.
+ * A counted B+tree that orders the elements of a large sorted set by (score, member bytes). Its nodes are arena cells,
+ * so even ten million members put no load on the garbage collector.
  *
- * Score and ref of an inner node's entry are those of the least element below it; the entry also counts those elements.
- * Full nodes are split on the way down, sparse ones merged on the way up. Scores lie in the nodes, so member bytes are
- * read only where scores are equal. The element table owns the elements.
+ * Each inner node entry holds the score and ref of the smallest element in its subtree, and the subtree's element
+ * count. Full nodes are split on the way down and sparse ones merged on the way up. Scores are stored in the nodes, so
+ * member bytes are read only to break ties. The element table owns the elements.
  */
 import type { ElementTable } from '../collections/element-table.ts'
 import { type Arena, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
@@ -15,14 +15,14 @@ const SPARSE = 16
 const JOINED_MAX = 48
 const LEVELS_MAX = 16
 
-// The path from the root to a leaf, shared by all trees: every call that fills it also finishes with it.
+// Scratch root-to-leaf path, shared by all trees. It is never used across calls.
 const pathNode = new Uint32Array(LEVELS_MAX)
 const pathEntry = new Uint32Array(LEVELS_MAX)
 const ownCut = reusable(new Cut())
 
 export class RankedTree {
   count = 0
-  /** Place in the leaf of the rank last passed to `leafAt`. */
+  /** Index within the leaf of the rank last passed to `leafAt`. */
   position = 0
   readonly #nodes: RankedNodes
   readonly #elements: ElementTable
@@ -117,7 +117,7 @@ export class RankedTree {
     return rank + this.#below(node, nodes.count(node, 0), cut)
   }
 
-  /** The leaf that holds the element with this rank (0..count-1); sets `position` to its place there. */
+  /** Returns the leaf that holds the element of this rank (0..count-1) and sets `position` to its index in that leaf. */
   leafAt(rank: number): number {
     const nodes = this.#nodes
     let node = this.#root
@@ -155,7 +155,7 @@ export class RankedTree {
     return this.#nodes.previous(leaf)
   }
 
-  /** See LargeValue.vacate; places are ranks. Handles one leaf per call: the nodes above it, the leaf and its elements. */
+  /** See LargeValue.vacate; the cursor is a rank. Each call handles one leaf, its ancestors and its elements. */
   vacate(rank: number): number {
     if (rank >= this.count) return 0
     const nodes = this.#nodes
@@ -207,7 +207,10 @@ export class RankedTree {
     this.#nodes.free(node)
   }
 
-  /** Finds the leaf of an element that must be in the tree; fills the path, and sets `position` to its place in the leaf. */
+  /**
+   * Finds the leaf of an element that must be in the tree. Records the path and sets `position` to its index in the
+   * leaf.
+   */
   #locate(ref: number): number {
     const nodes = this.#nodes
     this.#cutAt(this.#elements.scoreOf(ref), ref, true)
@@ -273,7 +276,7 @@ export class RankedTree {
     nodes.setCount(this.#root, this.#height, 1)
   }
 
-  /** Splits the full child at `entry` of `node`: the first `kept` entries stay, the others move to a new neighbour. */
+  /** Splits the full child at `entry` of `node`. The first `kept` entries stay and the rest move to a new sibling. */
   #split(node: number, entry: number, level: number, kept: number): void {
     const nodes = this.#nodes
     const left = nodes.child(node, entry)
@@ -292,7 +295,7 @@ export class RankedTree {
     nodes.setCount(node, level, count + 1)
   }
 
-  /** Merges the sparse child at `entry` with a neighbour if both fit into one node with room to spare. */
+  /** Merges the sparse child at `entry` with a sibling if they have at most MERGED_MAX entries in total. */
   #join(node: number, entry: number, level: number): void {
     const nodes = this.#nodes
     const count = nodes.count(node, level)
@@ -357,7 +360,7 @@ const CAPACITY = 63
 const LEAF_BYTES = 768
 const INNER_BYTES = 1280
 
-// Word numbers inside a node's cell.
+// Word offsets within a node's cell.
 const REFS = 126
 const LEAF_COUNT = 189
 const LEAF_PREVIOUS = 190
@@ -367,13 +370,13 @@ const ELEMENTS = 252
 const INNER_COUNT = 315
 
 /**
- * The nodes of a ranked tree as cells of the arena, and the moves of entries inside and between them. A leaf is level 0; an inner
- * node of any level has two more columns.
+ * Arena storage for the nodes of a ranked tree, with primitives for moving entries. Leaves are level 0; inner nodes
+ * have two extra columns.
  *
  *   leaf   f64 score[63] | u32 ref[63] | u32 count | u32 previous | u32 next
  *   inner  f64 score[63] | u32 ref[63] | u32 child[63] | u32 elements[63] | u32 count
  *
- * The tree decides the order of entries.
+ * Ordering is the tree's responsibility.
  */
 class RankedNodes {
   /** Bytes of the nodes' cells. */
@@ -446,7 +449,7 @@ class RankedNodes {
     if (next !== 0) this.#words(next)[at(next) + LEAF_PREVIOUS] = previous
   }
 
-  /** Moves the entries from..count of a node by one place, up (1) or down (-1). */
+  /** Shifts entries [from, count) of a node up (1) or down (-1) by one position. */
   shift(node: number, from: number, count: number, by: 1 | -1, level: number): void {
     if (from >= count) return
     const scores = half(node)
@@ -488,7 +491,7 @@ class RankedNodes {
     return inner
   }
 
-  /** Moves the node if its page is set aside; returns its ref from now on. The caller updates the parent. */
+  /** Moves the node if its page is being evacuated and returns its current ref. The caller updates the parent. */
   vacated(node: number, level: number): number {
     if (!this.#arena.isLeaving(node)) return node
     const moved = this.#arena.move(node)
@@ -512,7 +515,7 @@ class RankedNodes {
   }
 }
 
-/** Number of a node's first word, and of its first double, inside their segment. */
+/** Offset of a node within its segment, in 32-bit words (`doubleOffset`: in doubles). */
 function at(node: number): number {
   return (node & SEGMENT_MASK) << 2
 }

@@ -1,6 +1,6 @@
 /**
- * Sorted set walk [Machine]: iterates over the members of a sorted set by rank, in either direction, without allocating
- * per member. It reads the store's memory directly: the set must not change during a walk.
+ * Iterates over a sorted set by rank, in either direction, without allocating per member. Reads the store's memory
+ * directly, so the set must not change during a walk.
  */
 import type { ElementTable } from '../collections/element-table.ts'
 import type { Keyspace } from '../keyspace.ts'
@@ -24,8 +24,8 @@ export class SortedSetWalk {
   #isReverse = false
   #tree: RankedTree | null = null
   #elements: ElementTable | null = null
-  // Large sets: leaf, and place in it. Packed sets: offset of the next element; for reverse walks all offsets, in
-  // `#offsets`.
+  // Large sets: the leaf and the index within it. Packed sets: the offset of the next element or, for reverse walks,
+  // all offsets in `#offsets`.
   #leaf = 0
   #place = 0
   #offsets = new Uint32Array(OFFSETS_MIN)
@@ -86,7 +86,10 @@ export class SortedSetWalk {
     return true
   }
 
-  /** The same, but only `score` is sure to be set: the members of a large set lie far apart, and are slow to read. */
+  /**
+   * Like `next`, but only guarantees that `score` is set. Members of a large set are scattered in memory and slow to
+   * read.
+   */
   nextScore(): boolean {
     if (this.#left === 0) return false
     this.#left--

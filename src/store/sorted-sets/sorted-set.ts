@@ -1,10 +1,10 @@
 /**
- * Sorted set [Machine + table row]: one interface for both representations: packed in the entry's cell while small, a
- * large sorted set behind a handle otherwise. It becomes large at the limits of Redis' listpack and never small again.
+ * The sorted set type: one interface over both encodings, packed in the entry's cell or a LargeSortedSet behind a
+ * handle. A set is converted when it exceeds Redis's listpack limits and is not converted back when it shrinks.
  *
- * Elements are identified by a number that is valid until the set's next change: the position when packed, the element's
- * ref when large; 0 means "not there". Functions that change the set return the entry's ref, which may be a new one; the
- * caller calls `space.changed`, and removes an empty set.
+ * Elements are identified by a number that is valid until the set next changes: the position if packed, the element's
+ * ref if large, 0 if not found. Mutating functions return the entry's ref, which may have changed. The caller calls
+ * `space.changed` and removes empty sets.
  */
 import type { ByteReader, ByteWriter } from '../byte-writer.ts'
 import { createFromDraft, draft } from '../collections/draft.ts'
@@ -19,7 +19,7 @@ import * as packed from './packed-sorted-set.ts'
 import { SortedSetWalk } from './sorted-set-walk.ts'
 
 const SLACK_BYTES_MAX = 512
-/** Minimum size of an element as `write` writes it: score and length. */
+/** Minimum size of a serialized element: score and length. */
 const WRITTEN_ELEMENT_BYTES = 12
 
 const ownCut = reusable(new Cut())
@@ -30,10 +30,10 @@ export function largeOf(space: Keyspace, ref: number): LargeSortedSet {
   return space.entries.objectOf(ref) as LargeSortedSet
 }
 
-/** Length of the value when creating the entry that `makeEmpty` then turns into an empty sorted set. */
+/** Value length of an entry to be passed to `makeEmpty`. */
 export const EMPTY_BYTES: number = packed.HEAD_BYTES
 
-/** Makes a new entry of EMPTY_BYTES an empty set, in the representation that its first member needs. */
+/** Initializes a new entry of EMPTY_BYTES as an empty set, in the encoding that its first member requires. */
 export function makeEmpty(space: Keyspace, ref: number, memberBytes: number): number {
   const limits = space.limits
   if (limits.sortedSetListpackEntries === 0 || memberBytes > limits.sortedSetListpackValueBytes) {
@@ -121,7 +121,7 @@ export function removeMember(space: Keyspace, ref: number, element: number): num
   return ref
 }
 
-/** Removes `count` members from rank `from` on. */
+/** Removes `count` members starting at rank `from`. */
 export function removeRange(space: Keyspace, ref: number, from: number, count: number): number {
   if (space.entries.isLarge(ref)) {
     const large = largeOf(space, ref)
@@ -200,7 +200,7 @@ function rescorePacked(space: Keyspace, ref: number, position: number, score: nu
   moving.copy(buffer, target, 0, size)
 }
 
-/** Converts to the large form, whatever the limits are: Redis sorts only that form, and SORT leaves the set in it. */
+/** Converts to the large encoding regardless of the limits, as SORT does in Redis. */
 export function makeLarge(space: Keyspace, ref: number): number {
   return space.entries.isLarge(ref) ? ref : becomeLarge(space, ref)
 }
@@ -253,7 +253,10 @@ function write(space: Keyspace, ref: number, out: ByteWriter): void {
   }
 }
 
-/** Returns the length of the draft. 0: the members do not fit, are not sound, or do not come in their order. */
+/**
+ * Packs the members into the scratch buffer and returns the length, or 0 if they do not fit, are invalid or are out of
+ * order.
+ */
 function draftMembers(input: ByteReader, count: number, bytesMax: number): number {
   let length = packed.HEAD_BYTES
   let last = 0

@@ -1,12 +1,12 @@
 /**
- * Consumer group [Machine]: how far a group has read, its consumers, and its pending entries: those that were delivered but
- * not acknowledged. The group's table has all facts about a pending entry. The table of its consumer has only the id.
+ * A stream consumer group: its read position, its consumers, and its pending entries (delivered but not acknowledged).
+ * The group's table holds the delivery metadata; each consumer's table holds only IDs.
  */
 import { IdTable } from './id-table.ts'
 import { LOWEST_ID, StreamId } from './stream-id.ts'
 import type { StreamMemory } from './stream-nodes.ts'
 
-/** In place of a count of entries that deletions have made impossible to tell. */
+/** Sentinel for an entry count that cannot be determined because of deletions. */
 export const UNKNOWN_COUNT = -1
 /** Names of groups and consumers are strings on the heap. */
 export const NAME_BYTES_MAX = 65_536
@@ -22,7 +22,7 @@ const CONSUMER_OVERHEAD_BYTES = 400
 
 export interface Consumer {
   readonly name: string
-  /** Stands for the consumer in the rows of pending entries, on this node only. */
+  /** Node-local identifier of the consumer in the pending entries table. */
   readonly number: number
   readonly pending: IdTable
   seenMs: number
@@ -52,7 +52,7 @@ export class ConsumerGroup {
     return this.#byNumber.get(this.pending.get(OWNER))!
   }
 
-  /** Notes when the consumer was seen; creates it if it is new. */
+  /** Updates the consumer's last-seen time, creating the consumer if necessary. */
   see(name: string, seenMs: number): Consumer {
     let consumer = this.consumers.get(name)
     if (consumer === undefined) {
@@ -74,7 +74,7 @@ export class ConsumerGroup {
     this.#forget(consumer)
   }
 
-  /** Makes the entry pending for this consumer, whoever had it before. */
+  /** Makes the entry pending for this consumer, taking it from any previous owner. */
   assign(id: StreamId, consumer: Consumer, deliveredMs: number, deliveryCount: number): void {
     const { pending } = this
     const former = pending.insert(id) ? null : this.owner
@@ -87,7 +87,7 @@ export class ConsumerGroup {
     pending.set(OWNER, consumer.number)
   }
 
-  /** False: the entry was not pending. */
+  /** Returns false if the entry was not pending. */
   acknowledge(id: StreamId): boolean {
     if (!this.pending.find(id)) return false
     const own = this.owner.pending
@@ -111,7 +111,7 @@ export class ConsumerGroup {
   }
 }
 
-/** Groups or consumers in the order of the bytes of their names. */
+/** Returns groups or consumers sorted bytewise by name. */
 export function byName<Named>(named: ReadonlyMap<string, Named>): Named[] {
   return [...named.keys()].sort().map((name) => named.get(name)!)
 }

@@ -1,6 +1,6 @@
 /**
- * Group lag [Rule]: how many entries a consumer group has read, and how many it has yet to read. Both come from counters, not
- * from a walk, so they are unknown while deleted entries may lie ahead of the group. The rules are those of Redis 7.0.
+ * Computes a consumer group's entries-read and lag by the rules of Redis 7.0. Both are derived from counters rather
+ * than a scan, so they are unknown while there may be deleted entries ahead of the group.
  */
 import { type ConsumerGroup, UNKNOWN_COUNT } from './consumer-group.ts'
 import type { Stream } from './stream.ts'
@@ -8,7 +8,7 @@ import { StreamId } from './stream-id.ts'
 
 const first = new StreamId()
 
-/** The group has read the entry with this id, which is the next one after its last. */
+/** Advances the group to `id`, which must be its next unread entry. */
 export function advance(stream: Stream, group: ConsumerGroup, id: StreamId): void {
   if (canCountFrom(stream, group, id))
     group.entriesRead = Math.min(group.entriesRead + 1, Number.MAX_SAFE_INTEGER)
@@ -16,7 +16,7 @@ export function advance(stream: Stream, group: ConsumerGroup, id: StreamId): voi
   group.lastId.copy(id)
 }
 
-/** Null: unknown. */
+/** Returns null if the lag is unknown. */
 export function lagOf(stream: Stream, group: ConsumerGroup): number | null {
   if (stream.entriesAdded === 0) return 0
   const read = canCountFrom(stream, group, group.lastId) ? group.entriesRead : addedUpTo(stream, group.lastId)

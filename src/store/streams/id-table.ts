@@ -1,9 +1,9 @@
 /**
- * Id table [Machine]: rows of numbers, sorted by stream id: the pending entries of a group or of a consumer. The rows lie in
- * blocks in the arena, so millions of them cost the garbage collector nothing. A search is binary, over the blocks and then
- * within one. The table has one current row, which `seek`, `find`, `next` and `insert` choose.
+ * A table of numeric rows sorted by stream ID, used for the pending entries of groups and consumers. Rows are stored in
+ * arena blocks, so millions of them put no load on the garbage collector. Lookups binary-search the blocks, then the
+ * rows in a block. The table has a built-in cursor, positioned by `seek`, `find`, `next` and `insert`.
  *
- *   row   f64 both high parts of the id | f64 milliseconds | f64 sequence | f64 column ...
+ *   row   f64 both high parts of the ID | f64 milliseconds | f64 sequence | f64 column ...
  */
 import { SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
 import { StreamId } from './stream-id.ts'
@@ -12,7 +12,7 @@ import type { StreamMemory } from './stream-nodes.ts'
 const ID_WIDTH = 3
 const HIGH_BITS = 15
 const BLOCK_ROWS = 128
-/** Most consumers have few pending entries: a block begins small, and doubles. */
+/** Most consumers have few pending entries, so a block starts small and doubles. */
 const FIRST_ROWS = 4
 
 const probed = new StreamId()
@@ -36,7 +36,7 @@ export class IdTable {
     return this.#refs.length
   }
 
-  /** Moves to the first row whose id is not lower; false if there is none. */
+  /** Moves to the first row with an ID >= `id`. Returns false if there is none. */
   seek(id: StreamId): boolean {
     const counts = this.#counts
     const block = this.#blockFor(id)
@@ -78,7 +78,7 @@ export class IdTable {
     this.#numbers(this.#block)[this.#offset(this.#block, this.#row) + ID_WIDTH + column] = value
   }
 
-  /** Moves to the row of the id. True: the row is new, and its columns are undefined. */
+  /** Moves to the row for `id`, inserting it if necessary. Returns true for a new row, whose columns are uninitialized. */
   insert(id: StreamId): boolean {
     if (this.find(id)) return false
     this.#chooseBlock()
@@ -112,13 +112,16 @@ export class IdTable {
     this.#removeBlock(this.#refs.length - 1)
   }
 
-  /** Moves the block if its page is set aside. */
+  /** Moves the block if its page is being evacuated. */
   vacate(block: number): void {
     const { arena } = this.#memory
     if (arena.isLeaving(this.#refs[block]!)) this.#refs[block] = arena.move(this.#refs[block]!)
   }
 
-  /** The first block that does not end below the id. Most searches end behind all blocks, or in the current one. */
+  /**
+   * Returns the first block whose last ID is >= `id`. Checks the common cases first: past the end, or the current
+   * block.
+   */
   #blockFor(id: StreamId): number {
     let end = this.#counts.length
     if (this.#endsBelow(end - 1, id)) return end
@@ -137,7 +140,7 @@ export class IdTable {
     return block < 0 || this.#idAt(block, this.#counts[block]! - 1, probed).compare(id) < 0
   }
 
-  /** Makes the current place one in a block that is not full. Rows that come in order fill their blocks completely. */
+  /** Moves the insertion point into a block that is not full. In-order inserts fill blocks completely. */
   #chooseBlock(): void {
     const counts = this.#counts
     const block = this.#block
@@ -153,7 +156,7 @@ export class IdTable {
     }
   }
 
-  /** Joins the block and the next one if both are nearly empty. */
+  /** Merges the block with the next one if together they fill at most half a block. */
   #merges(block: number): boolean {
     const counts = this.#counts
     if (block < 0 || block + 1 >= counts.length) return false
@@ -165,7 +168,7 @@ export class IdTable {
     return true
   }
 
-  /** Moves the rows of a block from `row` on to the end of another block. */
+  /** Moves a block's rows, starting at `row`, to the end of `target`. */
   #moveRows(block: number, row: number, target: number): void {
     const counts = this.#counts
     this.#numbers(target).set(this.#rowsFrom(block, row), this.#offset(target, counts[target]!))

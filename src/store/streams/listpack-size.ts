@@ -1,7 +1,7 @@
 /**
- * Listpack size [Rule]: the bytes that stream entries take in a listpack of Redis. Redis closes a node by that size, and
- * approximate trimming removes whole nodes. Our nodes are smaller, but they count the same bytes: so they end at the same
- * entries, and `MAXLEN ~` leaves the same entries.
+ * Computes the size that stream entries would have in a Redis listpack. Redis closes a node based on that size, and
+ * approximate trimming removes whole nodes. Our encoding is smaller, but using the same accounting gives the same node
+ * boundaries, so `MAXLEN ~` keeps the same entries as Redis.
  */
 import type { Args } from '../../../resp/index.ts'
 import { HIGH_MAX, LOW_OF_MAX, type StreamId } from './stream-id.ts'
@@ -21,14 +21,14 @@ export function listpackIntegerBytes(value: number): number {
   return size < 2 ** 31 ? 6 : 10
 }
 
-/** An empty node for the fields at `from`, without its two counters of entries. */
+/** Size of an empty node for the fields starting at argument `from`, excluding its two entry counters. */
 export function listpackHeadBytes(args: Args, from: number): number {
   let bytes = FRAME_BYTES + listpackIntegerBytes((args.count - from) >> 1)
   for (let i = from; i < args.count; i += 2) bytes += wordBytes(args.bytes, args.starts[i]!, args.ends[i]!)
   return bytes
 }
 
-/** An entry without its id. `sharesFields`: it has the field names of the first entry of its node. */
+/** Size of an entry, excluding its ID. `sharesFields` means it has the same field names as the node's first entry. */
 export function listpackEntryBytes(args: Args, from: number, sharesFields: boolean): number {
   const pairs = (args.count - from) >> 1
   const step = sharesFields ? 2 : 1
@@ -62,7 +62,7 @@ function wordBytes(bytes: Buffer, start: number, end: number): number {
   return size + (size < 128 ? 1 : size < 16383 ? 2 : size < 2097151 ? 3 : size < 268435455 ? 4 : 5)
 }
 
-/** 0: the word is not the canonical text of a 64-bit integer. */
+/** Returns 0 if the bytes are not the canonical text of a 64-bit integer. */
 function integerWordBytes(bytes: Buffer, start: number, end: number): number {
   const isNegative = start < end && bytes[start] === 45
   const first = isNegative ? start + 1 : start

@@ -1,7 +1,7 @@
 /**
- * Stream codec [Table + machine]: reads and applies the edits of stream-edits.ts, for effects and for whole streams. The bytes
- * come from peers. All edits are parsed before the first is applied, and each one checks that it fits the stream. So no bytes
- * can make a stream that commands cannot read.
+ * Decodes and applies stream edits (stream-edits.ts), for both effects and whole streams. The input comes from peers,
+ * so all edits are parsed before the first is applied, and each is validated against the stream. No input can produce a
+ * stream that commands cannot read.
  */
 import { Args } from '../../../resp/index.ts'
 import { ByteReader } from '../byte-writer.ts'
@@ -22,7 +22,7 @@ import { Stream, storeStream, streamOf } from './stream.ts'
 import { EDIT, EditWriter } from './stream-edits.ts'
 import { LOWEST_ID, StreamId } from './stream-id.ts'
 
-/** The operands of the edit read last, and the group and consumer that earlier edits have chosen. */
+/** Operands of the current edit, plus the group and consumer selected by earlier edits. */
 class Edit {
   readonly id = new StreamId()
   readonly otherId = new StreamId()
@@ -43,7 +43,7 @@ const edit = reusable(new Edit())
 interface EditKind {
   /** Reads the operands into `edit`; false if they are malformed. */
   read(input: ByteReader): boolean
-  /** False: the edit does not fit the stream, and has changed nothing. */
+  /** Returns false, without changing anything, if the edit is inconsistent with the stream. */
   apply(stream: Stream): boolean
 }
 
@@ -147,7 +147,7 @@ function readName(input: ByteReader): boolean {
   return readWords(input, 1) && edit.words.length(0) <= NAME_BYTES_MAX
 }
 
-/** Reads all edits, and applies them if there is a stream. Stops with false at the first one that fails. */
+/** Parses all edits and applies them unless `stream` is null. Returns false at the first failure. */
 function runEdits(stream: Stream | null, bytes: Buffer, start: number, end: number): boolean {
   const input = new ByteReader(bytes, start, end)
   choose(null, null)
@@ -159,7 +159,7 @@ function runEdits(stream: Stream | null, bytes: Buffer, start: number, end: numb
   return true
 }
 
-/** The stream that the edits make from nothing; null if one of them fails. */
+/** Builds a new stream from the edits. Returns null if any of them fails. */
 function build(space: Keyspace, bytes: Buffer, start: number, end: number): Stream | null {
   const stream = new Stream(space.arena)
   if (runEdits(stream, bytes, start, end)) return stream
@@ -167,19 +167,22 @@ function build(space: Keyspace, bytes: Buffer, start: number, end: number): Stre
   return null
 }
 
-/** Are the arguments of an EDIT effect, the key and the edits, well-formed? */
+/** True if the arguments of an EDIT effect (key and edits) are well-formed. */
 export function areEdits({ bytes, count, ends, starts }: Args): boolean {
   return count === 2 && runEdits(null, bytes, starts[1]!, ends[1]!)
 }
 
-/** Does the EDIT effect add an entry? Other edits must pass when memory is full, so that consumers can empty a stream. */
+/**
+ * True if the EDIT effect appends an entry. Other edits must be accepted even when memory is full, so consumers can
+ * drain a stream.
+ */
 export function addsEntry({ bytes, starts }: Args): boolean {
   return bytes[starts[1]!] === EDIT.append
 }
 
 /**
- * Applies an EDIT effect to the entry of its key (0: none yet), and stamps the change. False: the value here is not the one
- * that the primary had. It keeps its old version, so that the whole entry replaces it.
+ * Applies an EDIT effect to the key's entry (`ref` is 0 if there is none) and stamps the change. Returns false if the
+ * local value differs from the primary's. It then keeps its old version, so a full copy will replace it.
  */
 export function applyEdits(
   space: Keyspace,
@@ -213,7 +216,7 @@ function writeGroup(edits: EditWriter, group: ConsumerGroup): void {
 
 export const streamValueType: ValueType = {
   type: TYPE_STREAM,
-  /** u32 length | edits. Nodes travel as they are: later edits count them. */
+  /** u32 length | edits. Nodes are sent verbatim, because later trim edits depend on the node boundaries. */
   write(space, ref, out): void {
     const stream = streamOf(space, ref)
     const edits = new EditWriter(out)

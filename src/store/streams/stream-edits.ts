@@ -1,10 +1,12 @@
 /**
- * Stream edits [Machine]: writes the changes of a stream as bytes for other owners; stream-codec.ts applies them.
+ * Serializes stream changes for replication; stream-codec.ts applies them.
  *
- * Stream requests cannot be repeated at a replica: they depend on the clock and on directives. An edit states a result
- * instead: this id, this delivery time, so many nodes. A whole stream is written as the edits that build it from nothing.
+ * Stream commands cannot be re-executed on a replica, because they depend on the clock and the configuration. An edit
+ * records the result instead, such as the ID, the delivery time or the number of trimmed nodes. A whole stream is
+ * serialized as the edits that build it from scratch.
  *
- *   edit   u8 kind | operands            id   u16 high | f64 low, for the milliseconds and for the sequence
+ *   edit   u8 kind | operands
+ *   id     u16 high | f64 low, for the milliseconds and then the sequence
  */
 import type { Args } from '../../../resp/index.ts'
 import type { ByteWriter } from '../byte-writer.ts'
@@ -67,7 +69,7 @@ export class EditWriter {
     this.out.f64(entriesAdded)
   }
 
-  /** The group exists and has read so far. The edits that follow concern this group. */
+  /** Creates or updates a group with this read position, and selects it for subsequent edits. */
   group({ entriesRead, lastId, name }: Pick<ConsumerGroup, 'entriesRead' | 'lastId' | 'name'>): void {
     this.#begin(EDIT.group, lastId)
     this.out.f64(entriesRead)
@@ -79,7 +81,7 @@ export class EditWriter {
     this.out.u8(EDIT.removeGroup)
   }
 
-  /** The consumer exists and was seen then. The edits that follow concern this consumer. */
+  /** Creates or updates a consumer with this last-seen time, and selects it for subsequent edits. */
   consumer({ name, seenMs }: Pick<Consumer, 'name' | 'seenMs'>): void {
     this.out.u8(EDIT.consumer)
     this.out.f64(seenMs)

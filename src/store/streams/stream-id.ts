@@ -1,7 +1,7 @@
 /**
- * Stream id [Data + rule]: `milliseconds-sequence`, two unsigned numbers of 64 bits. A double holds only 53 bits, and a
- * BigInt allocates. So each number is kept as `high * 10^15 + low`: both parts are exact, they are simply the digits of the
- * text, and `high` is 0 in all usual ids. Ids are mutable, so that commands can reuse them.
+ * A stream ID: `milliseconds-sequence`, two unsigned 64-bit integers. A double holds only 53 bits and a BigInt
+ * allocates, so each is stored as `high * 10^15 + low`. Both parts are exact and map directly to decimal digits, and
+ * `high` is 0 in typical IDs. IDs are mutable so that commands can reuse them.
  */
 import { decimalWidth, writeDecimal } from '../../../resp/index.ts'
 
@@ -55,12 +55,12 @@ export class StreamId {
     return this.msHigh === HIGH_MAX && this.compare(HIGHEST_ID) === 0
   }
 
-  /** Are both numbers within 64 bits? For ids from clients and peers. */
+  /** True if both numbers fit in 64 bits. Used to validate IDs from clients and peers. */
   get isValid(): boolean {
     return isUint64(this.msHigh, this.msLow) && isUint64(this.sequenceHigh, this.sequenceLow)
   }
 
-  /** Becomes the next id; false if there is none. */
+  /** Advances to the next ID. Returns false on overflow. */
   increment(): boolean {
     if (this.sequenceHigh !== HIGH_MAX || this.sequenceLow !== LOW_OF_MAX) this.sequenceLow++
     else if (this.isHighest) return false
@@ -70,7 +70,7 @@ export class StreamId {
     return true
   }
 
-  /** Becomes the previous id; false if there is none. */
+  /** Steps back to the previous ID. Returns false on underflow. */
   decrement(): boolean {
     if (this.sequenceLow > 0) this.sequenceLow--
     else if (this.sequenceHigh > 0) this.set(this.msHigh, this.msLow, this.sequenceHigh - 1, LOW_LIMIT - 1)

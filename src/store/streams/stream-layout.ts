@@ -1,6 +1,6 @@
 /**
- * Stream layout [Rule]: where a node ends, and what trimming removes. Both depend on directives, which may differ from node
- * to node of a mesh. So only the primary decides, and replicas are told the result.
+ * Decides where stream nodes end and what trimming removes. Both depend on directives, which may differ across the
+ * mesh, so only the primary decides and replicates the result.
  */
 import type { EncodingLimits } from '../collections/encoding-limits.ts'
 import { reusable } from '../reusable.ts'
@@ -9,12 +9,12 @@ import type { Stream } from './stream.ts'
 import { StreamId } from './stream-id.ts'
 import { EntryReader, type StreamNode } from './stream-node.ts'
 
-/** The limit of a node, and so of one entry, whatever the directives say. */
+/** Hard limit on the size of a node, and therefore of an entry, regardless of configuration. */
 export const NODE_BYTES_MAX = 2 ** 30
 
 const reader = reusable(new EntryReader())
 
-/** Does an entry whose fields and values have this many bytes begin a new node? */
+/** True if an entry with `byteCount` bytes of fields and values must start a new node. */
 export function opensNode(stream: Stream, limits: EncodingLimits, byteCount: number): boolean {
   const { deletedCount, listpackBytes, liveCount } = stream.nodes.last
   const size = listpackBytes + listpackIntegerBytes(liveCount) + listpackIntegerBytes(deletedCount)
@@ -22,19 +22,19 @@ export function opensNode(stream: Stream, limits: EncodingLimits, byteCount: num
   return limits.streamNodeEntries !== 0 && liveCount + deletedCount >= limits.streamNodeEntries
 }
 
-/** A request to trim, and after `plan` the arguments for `Stream.trim`. */
+/** A trim request. `plan` computes the arguments for `Stream.trim`. */
 export class Trimming {
   strategy: 'none' | 'maxlen' | 'minid' = 'none'
   maxLength = 0
   readonly minId = new StreamId()
   /** Only whole nodes are removed. */
   isApproximate = false
-  /** At most so many entries are removed; 0: no limit. */
+  /** Maximum number of entries to remove; 0 = no limit. */
   limit = 0
   nodeCount = 0
   entryCount = 0
 
-  /** False: there is nothing to remove. */
+  /** Returns false if there is nothing to remove. */
   plan({ length, nodes }: Stream): boolean {
     if (this.strategy === 'none') return false
     const isByLength = this.strategy === 'maxlen'

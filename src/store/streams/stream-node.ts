@@ -1,12 +1,12 @@
 /**
- * Stream node [Data + machine]: about a hundred consecutive entries in one run of bytes, and the reader of one entry.
+ * Encoding of a stream node, which stores about a hundred consecutive entries contiguously.
  *
- *   entry   u8 flags | id | number: bytes of the body | body                  (numbers and words: see below)
- *   id      milliseconds since the first id of the node | sequence            with WIDE_ID: all four parts
- *   body    number of pairs | field, value ...                                with SHARES_FIELDS: only the values
+ *   entry   u8 flags | id | varint body length | body                  (varints and strings: see below)
+ *   id      milliseconds since the node's first ID | sequence          with WIDE_ID: all four parts
+ *   body    number of pairs | field, value ...                         with SHARES_FIELDS: only the values
  *
- * Shared field names are those of the first entry. A deleted entry keeps its bytes until the whole node is removed. The ids
- * of live entries ascend. Those of deleted entries need not, because XSETID can lower the last id of a stream.
+ * Shared field names come from the first entry. A deleted entry keeps its bytes until the whole node is removed. IDs of
+ * live entries are ascending. Those of deleted entries need not be, because XSETID can lower a stream's last ID.
  */
 import type { Args } from '../../../resp/index.ts'
 import { StreamId } from './stream-id.ts'
@@ -20,7 +20,7 @@ export const ENTRY_HEAD_BYTES_MAX = 28
 export class StreamNode {
   /** No entry of the node has a lower id. */
   readonly first = new StreamId()
-  /** The cell in the arena; 0: the node is too large for a cell, and has a buffer of its own. */
+  /** The arena cell, or 0 if the node is too large for a cell and has its own buffer. */
   ref = 0
   buffer = NO_BYTES
   base = 0
@@ -28,7 +28,8 @@ export class StreamNode {
   length = 0
   liveCount = 0
   deletedCount = 0
-  // Offsets from `base`: all entries before `liveAt` are deleted; the last entry; the body of the first entry.
+  // Offsets from `base`. All entries before `liveAt` are deleted, `lastAt` is the last entry, and `fieldsAt` is the
+  // first entry's body.
   liveAt = 0
   lastAt = 0
   fieldsAt = 0
@@ -40,7 +41,7 @@ const NO_BYTES: Buffer = Buffer.alloc(0)
 
 export const NO_NODE = new StreamNode()
 
-/** Bytes of the body for the fields and values from argument `from` on. */
+/** Body size for the fields and values starting at argument `from`. */
 export function bodySize(args: Args, from: number, sharesFields: boolean): number {
   const step = sharesFields ? 2 : 1
   let size = sharesFields ? 0 : numberSize((args.count - from) >> 1)
@@ -49,7 +50,7 @@ export function bodySize(args: Args, from: number, sharesFields: boolean): numbe
   return size
 }
 
-/** Appends an entry to a node that has room for it. `size` is the result of `bodySize`. */
+/** Appends an entry. The node must have enough capacity; `size` is the result of `bodySize`. */
 export function putEntry(
   node: StreamNode,
   id: StreamId,
@@ -106,12 +107,12 @@ export class EntryReader {
     this.nextAt = words.position - node.base + size
   }
 
-  /** Returns the number of pairs. Call it once after `read`, then `wordAt` for each field and value. */
+  /** Returns the number of pairs. Call once after `read`, then call `readerAt` for each field and value. */
   openPairs(): number {
     return (this.#flags & SHARES_FIELDS) === 0 ? this.#words.number() : this.#openShared(this.node)
   }
 
-  /** The reader whose next word is this one: 0 is the first field, 1 its value. Words must be read in order. */
+  /** Returns a reader positioned at string `index` (0 = first field, 1 = its value). Strings must be read in order. */
   wordAt(index: number): WordReader {
     if ((index & 1) !== 0 || (this.#flags & SHARES_FIELDS) === 0) return this.#words
     if (index > 0) this.#sharedFields.skipWord()
@@ -126,7 +127,7 @@ export class EntryReader {
     if (node.liveAt === this.at) node.liveAt = this.nextAt
   }
 
-  /** Are the field names from argument `from` on those of the node's first entry? */
+  /** True if the field names starting at argument `from` match those of the node's first entry. */
   hasFields(node: StreamNode, args: Args, from: number): boolean {
     if (this.#openShared(node) * 2 !== args.count - from) return false
     for (let i = from; i < args.count; i += 2) {
@@ -137,8 +138,8 @@ export class EntryReader {
   }
 
   /**
-   * Checks the bytes of a node from a peer, and sets its counts and offsets. `top` is the highest live id before the node,
-   * and afterwards the highest one with it.
+   * Validates a node received from a peer and computes its counts and offsets. `top` is the highest live ID before this
+   * node, and is advanced to include it.
    */
   verify(node: StreamNode, top: StreamId): boolean {
     const words = this.#words
@@ -176,18 +177,18 @@ export class EntryReader {
   }
 }
 
-// How numbers, field names and values lie in a stream node.
+// Encoding of numbers, field names and values in a stream node:
 //
-//   number   a varint: seven bits a byte, the lowest first; the top bit says that another byte follows
-//   word     number (length * 2 + 1 if packed) | bytes
+//   varint   seven bits per byte, least significant first; the top bit marks a continuation
+//   string   varint (length * 2, plus 1 if packed) | bytes
 //
-// Short words of digits, `-` and `.` are packed, two characters a byte. Streams often hold measurements and times, which
-// would otherwise take more memory than in Redis.
+// Short strings of digits, `-` and `.` are packed two characters per byte. Streams often hold measurements and
+// timestamps, which would otherwise take more memory than in Redis.
 
 const PACKED_LENGTH_MAX = 40
 /** The first of the sixteen characters that can be packed: `-`. */
 const PACKED_FIRST = 45
-/** Up to here a loop is faster than a call into the engine. */
+/** Up to this size, a copy loop is faster than calling the built-in. */
 const LOOP_BYTES_MAX = 64
 
 const unpacked = Buffer.alloc(PACKED_LENGTH_MAX)
@@ -198,7 +199,7 @@ function numberSize(value: number): number {
   return size
 }
 
-/** Returns where the number ends. */
+/** Writes a varint and returns the offset after it. */
 function putNumber(to: Buffer, at: number, value: number): number {
   if (value >= 128) return putLongNumber(to, at, value)
   to[at] = value
@@ -215,7 +216,7 @@ function wordSize(bytes: Buffer, start: number, end: number): number {
   return isPackable(bytes, start, end) ? 1 + ((length + 1) >> 1) : numberSize(length * 2) + length
 }
 
-/** Returns where the word ends. */
+/** Writes a string and returns the offset after it. */
 function putWord(to: Buffer, at: number, bytes: Buffer, start: number, end: number): number {
   const length = end - start
   if (isPackable(bytes, start, end)) {
@@ -240,7 +241,7 @@ function isPackable(bytes: Buffer, start: number, end: number): boolean {
 class WordReader {
   source = NO_BYTES
   position = 0
-  /** The number before the word that is open. */
+  /** Length prefix of the current string. */
   #head = 0
 
   moveTo(source: Buffer, position: number): void {
@@ -253,7 +254,7 @@ class WordReader {
     return first < 128 ? first : this.#longNumber(first)
   }
 
-  /** Returns the length of the next word. `copyWord` must follow. */
+  /** Returns the length of the next string. Must be followed by `copyString`. */
   openWord(): number {
     this.#head = this.number() | 0
     return this.#head >>> 1
@@ -273,14 +274,14 @@ class WordReader {
     this.position += length
   }
 
-  /** A copy of the next word. */
+  /** Returns a copy of the next string. */
   word(): Buffer {
     const word = Buffer.allocUnsafe(this.openWord())
     this.copyWord(word, 0)
     return word
   }
 
-  /** Is the next word equal to argument i? */
+  /** Consumes the next string and returns whether it equals argument `i`. */
   matches(args: Args, i: number): boolean {
     const length = this.openWord()
     if ((this.#head & 1) !== 0) {
@@ -291,7 +292,7 @@ class WordReader {
     return args.equals(i, this.source, this.position - length, this.position)
   }
 
-  /** False: `putWord` cannot have written this length. */
+  /** Returns false if the length prefix is invalid. */
   skipWord(): boolean {
     const head = this.number()
     const isPacked = (head & 1) !== 0
@@ -303,7 +304,7 @@ class WordReader {
     this.source = NO_BYTES
   }
 
-  /** Ends after eight bytes, whatever a peer has sent. */
+  /** Reads at most eight bytes, even if a peer sent a malformed varint. */
   #longNumber(first: number): number {
     let value = first & 127
     for (let byte = first, weight = 128; byte >= 128 && weight < 2 ** 56; weight *= 128) {

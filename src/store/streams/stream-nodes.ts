@@ -1,6 +1,6 @@
 /**
- * Stream nodes [Machine]: the nodes of one stream in the order of their ids, and their memory. New nodes come at the end and
- * old ones mostly leave at the front, so a sorted array with a moving start is enough as an index.
+ * Holds a stream's nodes in ID order and manages their memory. Nodes are appended at the end and mostly removed from
+ * the front, so a sorted array with a moving start offset suffices as the index.
  */
 import { APART_OVERHEAD_BYTES } from '../memory/apart-values.ts'
 import { type Arena, CELL_BYTES_MAX, classOf, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
@@ -10,7 +10,7 @@ import { NO_NODE, StreamNode } from './stream-node.ts'
 /** Heap cost of a node with its first id. */
 const NODE_OVERHEAD_BYTES = 216
 
-/** The arena, and the bytes that all parts of one stream take in it and outside of it. */
+/** The arena, and a stream's total memory usage inside and outside it. */
 export interface StreamMemory {
   readonly arena: Arena
   bytes: number
@@ -44,7 +44,7 @@ export class StreamNodes {
     return low
   }
 
-  /** Appends an empty node. The node before it gives up its spare room. */
+  /** Appends an empty node and shrinks the previous one to fit. */
   push(first: StreamId, capacity: number): StreamNode {
     const { last } = this
     if (this.count > 0 && classOf(last.length) !== classOf(last.capacity)) this.resize(last, last.length)
@@ -89,7 +89,7 @@ export class StreamNodes {
     this.#free(ref, capacity)
   }
 
-  /** Moves the node if its page is set aside. */
+  /** Moves the node if its page is being evacuated. */
   vacate(index: number): void {
     const { arena } = this.#memory
     const node = this.at(index)

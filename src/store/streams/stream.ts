@@ -1,7 +1,7 @@
 /**
- * Stream [Machine]: the value of a stream key: entries in nodes, counters, and consumer groups. Unlike other collections, a
- * stream may be empty, and it is always an object. Nothing here reads a clock or a directive: the primary decides
- * (stream-layout.ts), and all owners make the same changes (stream-edits.ts).
+ * The stream type: entries (stored in nodes), counters and consumer groups. Unlike other collections, a stream may be
+ * empty and is never packed inline. This code reads neither the clock nor the configuration: the primary decides
+ * (stream-layout.ts), and all owners apply the same changes (stream-edits.ts).
  */
 import type { Args } from '../../../resp/index.ts'
 import type { LargeValue } from '../collections/large-value.ts'
@@ -18,21 +18,21 @@ import { type StreamMemory, StreamNodes } from './stream-nodes.ts'
 
 /** Heap cost of a stream without nodes and groups. */
 const STREAM_OVERHEAD_BYTES = 760
-/** A new node expects to become as long as the one before it, up to this size. */
+/** A new node is preallocated to the size of the previous one, up to this limit. */
 const EXPECTED_BYTES_MAX = 4096
 const VACATED_AT_ONCE = 256
 
 /**
- * Walks over the live entries of a stream, up or down. Each move returns false if there is no such entry. A cursor is valid until
- * the entries of the stream change.
+ * Iterates over a stream's live entries in either direction. Each move returns false if there is no such entry. Any
+ * change to the entries invalidates the cursor.
  */
 export class StreamCursor extends EntryReader {
   nodeIndex = 0
-  /** Entries can be read only forwards. On the way down, these are the offsets of the node's entries that are still to come. */
+  /** Entries can only be decoded forward, so reverse iteration keeps a stack of the node's unvisited entry offsets. */
   #below: number[] = []
   #belowCount = 0
 
-  /** Moves to the first entry whose id is not lower. Go on with `next`. */
+  /** Moves to the first entry with an ID >= `id`. Continue with `next`. */
   seekUp(nodes: StreamNodes, id: StreamId): boolean {
     if (nodes.count === 0) return false
     this.nodeIndex = nodes.indexOf(id)
@@ -57,7 +57,7 @@ export class StreamCursor extends EntryReader {
     return false
   }
 
-  /** Moves to the last entry whose id is not higher. Go on with `previous`. */
+  /** Moves to the last entry with an ID <= `id`. Continue with `previous`. */
   seekDown(nodes: StreamNodes, id: StreamId): boolean {
     if (nodes.count === 0) return false
     this.nodeIndex = nodes.indexOf(id) + 1
@@ -102,7 +102,7 @@ export class Stream implements LargeValue, StreamMemory {
   readonly topId = new StreamId()
   /** The highest id that XDEL has deleted. */
   readonly maxDeletedId = new StreamId()
-  /** Changes of consumer groups alone have led from the version `watchedVersion` to `quietVersion`. WATCH ignores those. */
+  /** Between `watchedVersion` and `groupChangeVersion`, only consumer groups changed. WATCH ignores such changes. */
   watchedVersion = 0
   watchedTerm = 0
   quietVersion = 0
@@ -118,7 +118,7 @@ export class Stream implements LargeValue, StreamMemory {
     return into.copy(cursor.seekUp(this.nodes, LOWEST_ID) ? cursor.id : LOWEST_ID)
   }
 
-  /** Appends the fields and values from argument `from` on, under an id above `lastId`. */
+  /** Appends the fields and values starting at argument `from`. `id` must be greater than `lastId`. */
   append(id: StreamId, args: Args, from: number, opensNode: boolean): void {
     const { nodes } = this
     // After XSETID, a node that has only deleted entries may begin above the new id.
@@ -146,7 +146,7 @@ export class Stream implements LargeValue, StreamMemory {
     this.topId.copy(id)
   }
 
-  /** Appends a copy of a whole node from a peer. False: the bytes are no node that can follow here. */
+  /** Appends a copy of a node received from a peer. Returns false if it is malformed or out of order. */
   appendNode(first: StreamId, listpackBytes: number, bytes: Buffer): boolean {
     if (first.compare(this.topId) <= 0 || first.compare(this.nodes.last.first) <= 0) return false
     const given = new StreamNode()
@@ -165,7 +165,7 @@ export class Stream implements LargeValue, StreamMemory {
     return true
   }
 
-  /** False: there is no such entry. */
+  /** Returns false if there is no such entry. */
   delete(id: StreamId): boolean {
     const { nodes } = this
     if (!cursor.find(nodes, id)) return false
@@ -178,7 +178,10 @@ export class Stream implements LargeValue, StreamMemory {
     return true
   }
 
-  /** Removes the first nodes, and then the first entries of the next node. False: there are not so many. */
+  /**
+   * Removes the first `nodeCount` nodes, then `entryCount` entries from the next node. Returns false if there are not
+   * that many.
+   */
   trim(nodeCount: number, entryCount: number): boolean {
     const { nodes } = this
     if (nodeCount > nodes.count) return false
@@ -207,7 +210,7 @@ export class Stream implements LargeValue, StreamMemory {
     this.entriesAdded = entriesAdded
   }
 
-  /** Sets how far the group has read; creates it if it is new. */
+  /** Sets a group's read position, creating the group if necessary. */
   setGroup(name: string, lastId: StreamId, entriesRead: number): ConsumerGroup {
     const group = this.groups.get(name) ?? new ConsumerGroup(this, name)
     this.groups.set(name, group)
@@ -226,7 +229,7 @@ export class Stream implements LargeValue, StreamMemory {
     return finishes(this.#releasing, countMax)
   }
 
-  /** A number cannot name a place among groups and consumers that come and go, so the stream keeps the place itself. */
+  /** A number cannot identify a position among changing groups and consumers, so the stream keeps its own iterator. */
   vacate(place: number): number {
     if (place === 0 || this.#vacating === null) this.#vacating = this.#vacateSteps()
     if (!finishes(this.#vacating, VACATED_AT_ONCE)) return place + 1

@@ -1,7 +1,7 @@
 /**
- * Bits [Rule]: strings as bit arrays, most significant bit first: counting, searching, and integers of any width at any
- * position. Positions count from `base`, the offset of the first byte; they exceed 32 bits, so they are divided, never
- * shifted. Ranges include both ends and lie within the string. Long runs are read in 32-bit words.
+ * Bit operations on strings (most significant bit first): counting, searching, and bitfields of any width and position.
+ * Bit positions are relative to `base`, the offset of the first byte. They can exceed 32 bits, so they are divided
+ * rather than shifted. Ranges are inclusive and must be within the string. Long ranges are read as 32-bit words.
  */
 const WORD_RUN_BYTES_MIN = 64
 
@@ -89,7 +89,7 @@ function countBytes(bytes: Buffer, start: number, end: number): number {
   return count
 }
 
-/** Harley and Seal: eight words are added bit by bit, and only the carries into the eights are counted. */
+/** Harley-Seal popcount: sums eight words with carry-save adders and counts only the carries into the eights. */
 function countWords(words: Int32Array): number {
   let [ones, twos, fours, eights, at] = [0, 0, 0, 0, 0]
   for (; at + 8 <= words.length; at += 8) {

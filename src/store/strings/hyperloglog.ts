@@ -1,14 +1,18 @@
 /**
- * HyperLogLog [Rule]: the string in which Redis keeps 16384 registers, byte for byte, so that it can move between the servers.
+ * HyperLogLog with 16384 registers, stored as a string that is byte-compatible with Redis so values can move between
+ * the two.
  *
  *   "HYLL" | u8 encoding | 3 unused | u64 cached count, stale if its top bit is set | registers
  *
- *   dense    6 bits for each register, lowest bit first
- *   sparse   runs:  00xxxxxx  1..64 zeros    01xxxxxx xxxxxxxx  1..16384 zeros    1vvvvvxx  1..4 times the value 1..32
+ *   dense    6 bits per register, lowest bit first
+ *   sparse   runs:  00xxxxxx            1..64 zeros
+ *                   01xxxxxx xxxxxxxx   1..16384 zeros
+ *                   1vvvvvxx            1..4 times the value 1..32
  *
- * Any client can SET such a string, so the runs are never trusted. The estimate is that of Otmar Ertl, arXiv 1702.01284.
+ * Any client can SET such a string, so the runs are never trusted. The estimate is that of Otmar Ertl, arXiv
+ * 1702.01284.
  *
- * A function that changes an entry gets its value as the span `string`, and updates that span if the value moves or grows.
+ * Mutating functions take the entry's value as the span `string`, and update it if the value moves or grows.
  */
 import { moveBytes } from '../../../resp/index.ts'
 import { FLAG_RAW, TYPE_STRING } from '../entry.ts'
@@ -27,15 +31,15 @@ const [DENSE, SPARSE] = [0, 1]
 const STALE = 0x80
 const SEED = 0xadc83b19
 const [SHORT_ZEROS_MAX, SPARSE_VALUE_MAX, VALUE_RUN_MAX] = [64, 32, 4]
-/** After a change, so many runs around it are joined where they can be. */
+/** Number of runs around a change that are checked for merging. */
 const JOINED_RUNS = 5
 
-/** In place of a ref: nothing has changed, or the runs are broken. */
+/** Sentinels returned instead of a ref. */
 export const UNCHANGED = 0
 export const CORRUPT = -1
 
 const hash = new Int32Array(2)
-/** Where a run and the one before it begin, and its first register. */
+/** Result of `seekRun`: the offsets of the run and its predecessor, and the run's first register. */
 const found = { at: 0, previous: 0, first: 0 }
 const histogram = new Int32Array(64)
 const unpacked = new Uint8Array(REGISTER_COUNT)
@@ -51,7 +55,7 @@ export function isDense(bytes: Buffer, start: number): boolean {
   return bytes[start + 4] === DENSE
 }
 
-/** Creates the entry of a key that has none. The caller calls `changed`. */
+/** Creates an empty HyperLogLog under a key that does not exist yet. The caller calls `changed`. */
 export function createHyperLogLog(
   space: Keyspace,
   database: number,
@@ -74,7 +78,7 @@ export function markStale({ bytes, start }: Span): void {
   bytes[start + HEAD_BYTES - 1]! |= STALE
 }
 
-/** Undefined: it is stale. */
+/** Returns undefined if the cached count is stale. */
 export function cachedCount(bytes: Buffer, start: number): bigint | undefined {
   return (bytes[start + HEAD_BYTES - 1]! & STALE) !== 0 ? undefined : bytes.readBigInt64LE(start + CACHE_AT)
 }
@@ -95,7 +99,7 @@ export function addElement(
   return raiseRegister(space, ref, string, hash[0]! & (REGISTER_COUNT - 1), rank)
 }
 
-/** Returns the ref that is valid afterwards, UNCHANGED or CORRUPT. */
+/** Returns the entry's new ref, UNCHANGED or CORRUPT. */
 export function raiseRegister(
   space: Keyspace,
   ref: number,
@@ -110,7 +114,7 @@ export function raiseRegister(
   return ref
 }
 
-/** Raises `registers` to those of this HyperLogLog. False: it is corrupt. */
+/** Merges this HyperLogLog into `registers` by taking the maximum of each. Returns false if it is corrupt. */
 export function mergeRegisters(registers: Uint8Array, bytes: Buffer, start: number, length: number): boolean {
   if (isDense(bytes, start)) {
     for (let index = 0; index < REGISTER_COUNT; index++)
@@ -131,7 +135,7 @@ export function mergeRegisters(registers: Uint8Array, bytes: Buffer, start: numb
   return index === REGISTER_COUNT && at === end
 }
 
-/** Returns the ref that is valid afterwards, or CORRUPT. */
+/** Returns the entry's new ref, or CORRUPT. */
 export function makeDense(space: Keyspace, ref: number, string: Span): number {
   if (isDense(string.bytes, string.start)) return ref
   if (!mergeRegisters(unpacked.fill(0), string.bytes, string.start, string.length)) return CORRUPT
@@ -155,7 +159,8 @@ export function estimate(registers: Uint8Array): number {
 
 /** The runs of a sparse HyperLogLog in the notation of PFDEBUG DECODE. */
 export function describeRuns(buffer: Buffer, start: number, length: number): string {
-  // The last run may lack its second byte. That counts as 0, as in Redis: the byte behind the value may be left from another key.
+  // The last run may be missing its second byte. Treat it as 0, as Redis does, instead of reading another key's
+  // leftover data.
   const bytes = buffer.subarray(start, start + length)
   const words: string[] = []
   for (let at = HEAD_BYTES; at < length && words.length <= REGISTER_COUNT; at += sizeOfRun(bytes[at]!)) {
@@ -233,8 +238,8 @@ function putRun(bytes: Uint8Array, at: number, value: number, count: number): nu
 }
 
 /**
- * Sets `found` to the run of a register; `at` is at least `end` if there is none. A few elements leave long zeros and values in turn,
- * and the loop passes such a pair in one step.
+ * Sets `found` to the run containing register `index`; `found.at` >= `end` if there is none. At low cardinality, long
+ * zero runs alternate with values, so the loop skips such a pair in one iteration.
  */
 function seekRun(bytes: Buffer, at: number, end: number, index: number): void {
   let previous = at

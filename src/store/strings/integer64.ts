@@ -1,8 +1,8 @@
 /**
- * Integer64 [Data]: a signed 64-bit integer as two halves: exact beyond the range of JS numbers, without a BigInt per
- * value. Used to read, compare, add and print members of integer sets and hash counters.
+ * A signed 64-bit integer stored as two 32-bit halves, exact beyond the safe integer range without allocating a BigInt.
+ * Used to parse, compare, add and format intset members and hash counters.
  *
- * Accepts exactly the text that Redis' string2ll accepts: no plus, no spaces, no leading zeros, no minus zero.
+ * Accepts exactly what Redis's string2ll accepts: no plus sign, spaces, leading zeros or negative zero.
  */
 const HALF = 2 ** 32
 /** Characters of the longest int64, -9223372036854775808. */
@@ -14,7 +14,7 @@ export class Integer64 {
   /** Unsigned lower half. */
   low = 0
 
-  /** Reads decimal text; false if it is no int64 (the value is then undefined). */
+  /** Parses decimal text. Returns false, leaving the value unspecified, if it is not a valid int64. */
   parse(bytes: Uint8Array, start: number, end: number): boolean {
     if (end - start > INTEGER64_TEXT_MAX || start === end) return false
     const isNegative = bytes[start] === 45
@@ -44,7 +44,7 @@ export class Integer64 {
     return true
   }
 
-  /** Writes decimal text at `at` (INTEGER64_TEXT_MAX bytes of room) and returns its end. */
+  /** Writes decimal text at `at` and returns the end offset. Needs up to INTEGER64_TEXT_MAX bytes. */
   format(into: Uint8Array, at: number): number {
     let high = this.high
     let low = this.low
@@ -75,7 +75,7 @@ export class Integer64 {
     return this.high !== other.high ? this.high - other.high : this.low - other.low
   }
 
-  /** Adds; false if the sum is no int64 (the value then stays as it was). */
+  /** Adds `other`. On overflow, returns false and leaves the value unchanged. */
   add(other: Integer64): boolean {
     const low = this.low + other.low
     const high = this.high + other.high + (low >= HALF ? 1 : 0)

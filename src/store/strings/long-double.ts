@@ -1,10 +1,10 @@
 /**
- * Long double [Rule]: the x87 80-bit numbers that Redis uses for INCRBYFLOAT and HINCRBYFLOAT, so that our results have
- * the same digits. A number is `mantissa * 2^exponent` with a mantissa of at most 64 bits; every operation is exact in
- * BigInt and then rounded once, to nearest, ties to even.
+ * Emulates the x87 80-bit long double that Redis uses for INCRBYFLOAT and HINCRBYFLOAT, so results match digit for
+ * digit. A number is `mantissa * 2^exponent` with a mantissa of at most 64 bits. Every operation is computed exactly in
+ * BigInt and then rounded once, to nearest with ties to even.
  */
 export interface LongDouble {
-  /** Includes the sign; zero has none (Redis never prints it). */
+  /** Signed. There is no negative zero, which Redis never prints. */
   readonly mantissa: bigint
   /** Infinity for the infinities. */
   readonly exponent: number
@@ -12,7 +12,7 @@ export interface LongDouble {
 
 export const LONG_DOUBLE_ZERO: LongDouble = { mantissa: 0n, exponent: 0 }
 
-/** Redis reads texts of up to 5 KiB. */
+/** Redis accepts at most 5 KiB of input. */
 const TEXT_BYTES_MAX = 5 * 1024 - 1
 const MANTISSA_BITS = 64
 /** Exponent of the lowest bit of the smallest subnormal, and the first exponent beyond the largest number. */
@@ -21,7 +21,7 @@ const EXPONENT_END = 16384
 /** Decimal orders of magnitude beyond which every number is infinite or zero. */
 const DECIMAL_ORDER_MAX = 4934
 const DECIMAL_ORDER_MIN = -4970
-/** Beyond this exponent a number is out of range whatever its hexadecimal digits: the length of the text limits them. */
+/** Given the input length limit, a hexadecimal float with a larger exponent is out of range regardless of its digits. */
 const BINARY_EXPONENT_MAX = 16384 + 4 * TEXT_BYTES_MAX + 16445
 const FRACTION_DIGITS = 17
 const FRACTION_SCALE = 10n ** BigInt(FRACTION_DIGITS)

@@ -1,6 +1,6 @@
 /**
- * MurmurHash64A [Rule], with which Redis chooses the register of a HyperLogLog. In halves of 32 bits: a BigInt is allocated, and the
- * compiler of Node.js 20 crashes on this loop with BigInt.asUintN.
+ * MurmurHash64A, which Redis uses to select HyperLogLog registers. Computed in 32-bit halves, because BigInt allocates
+ * and the Node.js 20 compiler crashes on this loop when it uses BigInt.asUintN.
  */
 import { wordAt } from '../../../resp/index.ts'
 
@@ -49,8 +49,9 @@ function partAt(bytes: Uint8Array, start: number, end: number): number {
 }
 
 /**
- * The high half of the number times M, modulo 2^64. As a float64, the product of the low halves is wrong by at most 2^9. Less its
- * exact low half it is that close to a multiple of 2^32, so rounding gives the exact carry.
+ * Returns the high half of (high, low) * M, modulo 2^64. The float64 product of the low halves is off by at most 2^9.
+ * After subtracting its exact low half, it is within that error of a multiple of 2^32, so rounding gives the exact
+ * carry.
  */
 function highOfProduct(high: number, low: number): number {
   const carry = ((low >>> 0) * M_LOW - (imul(low, M_LOW) >>> 0)) * 2 ** -32 + 0.5

@@ -1,7 +1,7 @@
 /**
- * String [Table + rule]: the row of strings among the value types, and what string commands share: writing bytes and
- * decimal digits in place, growing, and Redis' names of the encodings. The bytes lie after the key in the cell, or in a
- * buffer of their own when long. Integers are stored as their digits, so GET of a counter needs no conversion.
+ * The string type, and helpers shared by string commands: in-place writes, growth and Redis encoding names. The bytes
+ * follow the key in the cell, or are stored out of line if long. Integers are stored as decimal text, so GET on a
+ * counter needs no conversion.
  */
 import { copyBytes } from '../../../resp/index.ts'
 import type { ByteWriter } from '../byte-writer.ts'
@@ -23,7 +23,7 @@ const INT64_MAX_DIGITS = '9223372036854775807'
 const INT64_MIN_DIGITS = '9223372036854775808'
 const MIB = 1 << 20
 
-/** Copies bytes to `offset` of the value; the caller has made room. */
+/** Copies bytes to `offset` in the value, which must already be long enough. */
 export function writeString(
   space: Keyspace,
   ref: number,
@@ -36,8 +36,8 @@ export function writeString(
 }
 
 /**
- * Makes the value at least `length` bytes long, new bytes zero, with spare room for the next growth; its encoding is
- * `raw` from now on. Returns the ref that is valid afterwards.
+ * Zero-extends the value to at least `length` bytes, reserving spare capacity, and sets its encoding to `raw`. Returns
+ * the entry's new ref.
  */
 export function growString(space: Keyspace, ref: number, length: number): number {
   const entries = space.entries

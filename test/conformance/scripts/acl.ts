@@ -1,6 +1,6 @@
 /*
- * ACL. Users outlive a case, so each case deletes its own. Redis 7.0 prints rules for several commands in the order of a hash
- * table, so only users with one such rule are printed.
+ * Conformance cases for ACL. Users persist across cases, so each case deletes its own. Redis 7.0 prints per-command
+ * rules in hash table order, so only users with a single such rule are printed.
  */
 import { type Case, fields, type Step, shape, typeOnly, unordered } from '../script.ts'
 

@@ -1,8 +1,8 @@
 /*
- * Arity: every command with the wrong number of arguments: too few, and too many if there is a maximum.
+ * Calls every command with too few arguments, and with too many if it has a maximum.
  *
- * A row is a name and the number of words of the command, including its name; negative = at least. To add a command,
- * add its row (other scripts read the list of names).
+ * Each entry is a command name and its arity, which includes the name. A negative arity is a minimum. Add an entry for
+ * each new command (other scripts use this list of names).
  */
 import type { Case } from '../script.ts'
 

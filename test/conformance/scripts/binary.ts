@@ -1,6 +1,7 @@
 /*
- * Binary names: keys, fields, members and values with any bytes: empty, all 256 bytes, names that JavaScript uses, a
- * megabyte long (table B-10). Only commands; redis-server provides the expected replies.
+ * Conformance cases for binary-safe keys, fields, members and values: empty, all 256 byte values, names that are
+ * special in JavaScript, and 1 MB long (table B-10). Only commands are listed; redis-server provides the expected
+ * replies.
  */
 import { type Case, pairs, scan, scanPairs, unordered } from '../script.ts'
 

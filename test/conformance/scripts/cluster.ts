@@ -7,11 +7,11 @@ import { type Case, errorCode, masked, typeOnly, unordered } from '../script.ts'
 
 const NO_ID = '0'.repeat(40)
 
-/** Hash tags, complete and incomplete; every client knows their CLUSTER KEYSLOT. */
+/** Complete and incomplete hash tags. Clients compute these slots themselves, so CLUSTER KEYSLOT must agree. */
 // biome-ignore format: many short keys
 const KEYS = ['foo', '123456789', '', '{', '}', '{}', '{}foo', 'foo{}{bar}', 'foo{{bar}}zap', 'foo{bar}{zap}', 'foo{bar', 'foo}bar{', '{user1000}.following', '{user1000}.followers', 'a{b}c{d}e', '\x00\xff', '{\x00}\xff', 'x'.repeat(1000), '\r\n']
 
-/** Integers of all kinds in the place of a slot. */
+/** Assorted integers to pass as a slot argument. */
 const SLOTS = [
   '0',
   '16383',

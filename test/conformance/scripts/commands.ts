@@ -7,10 +7,16 @@ import { COMMANDS, wrongArity } from './arity.ts'
 
 /** Name, arity, flags, first key, last key, step, categories. */
 const HEAD_LENGTH = 7
-/** With tips and key specs. Each sub-command has a case of its own, because some containers have newer ones. */
+/**
+ * Also includes tips and key specs. Each subcommand has its own case, because some container commands have newer
+ * subcommands.
+ */
 const WHOLE_LENGTH = 9
 
-/** For commands of a newer oracle, in rows as those of arity.ts: their wrong numbers of arguments, and their keys. */
+/**
+ * Builds arity and key extraction checks for commands that need a newer reference server. `rows` uses the format of
+ * arity.ts.
+ */
 export function aboutCommands(rows: string): Case {
   const run = rows
     .split(', ')

@@ -1,4 +1,7 @@
-/* DUMP, RESTORE and MIGRATE. The bytes of a payload differ, so RESTORE gets those of Redis 7.0. test/transfer/ moves real values. */
+/*
+ * Conformance cases for DUMP, RESTORE and MIGRATE. Payload bytes differ between servers, so RESTORE is given Redis 7.0
+ * payloads. test/transfer/ tests real transfers.
+ */
 import { type Case, ignore, near, typeOnly } from '../script.ts'
 
 const STRING = Buffer.from('0001760a009108ceb219388ace', 'hex')

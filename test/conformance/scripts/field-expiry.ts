@@ -1,4 +1,7 @@
-/* The expiry of hash fields. The oracle is Valkey 9. test/commands/field-expiry.test.ts lets time pass. */
+/*
+ * Conformance cases for hash field expiration, compared with Valkey 9. Cases that advance the clock are in
+ * test/commands/field-expiry.test.ts.
+ */
 import { type Case, manyPairs, near, pairs } from '../script.ts'
 import { aboutCommands } from './commands.ts'
 

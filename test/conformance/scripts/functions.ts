@@ -199,5 +199,5 @@ const CASES: readonly Case[] = [
   },
 ]
 
-/** FLUSHALL keeps the functions of the case before. */
+/** FLUSHALL does not delete the previous case's functions. */
 export const cases: readonly Case[] = CASES.map((each) => ({ ...each, run: ['FUNCTION FLUSH', ...each.run] }))

@@ -1,5 +1,6 @@
 /*
- * The libraries that Redis gives to Lua, one script for each rule. redis-server provides the expected replies.
+ * Conformance cases for the Lua libraries that Redis exposes, one script per behavior. redis-server provides the
+ * expected replies.
  */
 import { lines, showing } from '../../support/lua-text.ts'
 import type { Case } from '../script.ts'

@@ -1,4 +1,6 @@
-/* What came after Redis 7.0, and is compared with Redis 8. */
+/*
+ * Conformance cases for features added after Redis 7.0, compared with Redis 8.
+ */
 import type { Case } from '../script.ts'
 import { aboutCommands } from './commands.ts'
 

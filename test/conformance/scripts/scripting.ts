@@ -6,7 +6,7 @@ import { shaOf } from '../../../src/scripting/script-cache.ts'
 import { type Case, type Command, typeOnly } from '../script.ts'
 
 const lua = (source: string, ...args: string[]): Command => ['EVAL', source, '2', '{t}a', '{t}b', ...args]
-/** One script a line. */
+/** One script per line. */
 const lines = (text: string): Command[] =>
   text
     .trim()

@@ -10,7 +10,7 @@ export const cases: readonly Case[] = [
   { name: 'a mode changes only through OFF', run: ['ON', 'ON BCAST', 'ON OPTIN NOLOOP', 'ON OPTOUT', 'ON', 'OFF', 'ON BCAST PREFIX b PREFIX a', 'ON', 'ON BCAST PREFIX ab', 'ON BCAST PREFIX c', 'OFF', 'ON BCAST'].flatMap((words) => [`CLIENT TRACKING ${words}`, ...INFO]) },
   { name: 'CLIENT CACHING holds for one request', run: ['OPTIN', 'OPTOUT', ''].flatMap((mode) => [`CLIENT TRACKING ON ${mode}`, 'CLIENT CACHING x', 'CLIENT CACHING YES', ...INFO, 'CLIENT CACHING NO', ...INFO, ...INFO, 'CLIENT TRACKING OFF']) },
   { name: 'a key that was read is invalidated once', run: ['CLIENT TRACKING ON', 'GET a', 'MGET b c', 'HGETALL h', 'c2> SET a 1', 'c2> SET a 2', 'c2> SET unread 1', 'c2> HSET h f v', 'c2> DEL b', 'c2> SET c 1'] },
-  // In a mesh the first message may follow the second read. It then stands for both changes.
+  // In a mesh, the first invalidation may arrive after the second read, in which case it covers both changes.
   { name: 'on one node, a key that is read again is invalidated again', run: ['CLIENT TRACKING ON', 'GET c', 'c2> SET c 1', 'GET c', 'c2> DEL c'] },
   { name: 'a write of the client itself invalidates, unless it has NOLOOP', run: ['CLIENT TRACKING ON', 'GET a', 'SET a 1', 'INCR b', 'INCR b', 'CLIENT TRACKING ON NOLOOP', 'GET c', 'SET c 1', 'GET d', 'c2> SET d 1'] },
   { name: 'a name stands for the key in all databases', run: ['CLIENT TRACKING ON', 'GET a', 'c2> SELECT 3', 'c2> SET a 1'] },

@@ -1,4 +1,6 @@
-/* What came after Redis 7.0, and is compared with Valkey 9. */
+/*
+ * Conformance cases for features added after Redis 7.0, compared with Valkey 9.
+ */
 import { type Case, errorCode, manyPairs, near, scan } from '../script.ts'
 import { aboutCommands } from './commands.ts'
 

@@ -1,8 +1,8 @@
 /*
- * Wrong types: every command on keys of another type: it returns the error and changes nothing.
+ * Runs every command on keys of the wrong type. It must return an error and change nothing.
  *
- * A row is a command with `$` in the place of the key; it runs on one key of each type and on a missing one. To add a
- * command, add its row.
+ * Each entry is a command with `$` as the key placeholder, and runs on one key of each type and on a missing key. Add
+ * an entry for each new command.
  */
 import { type Case, shape, unordered } from '../script.ts'
 
@@ -32,7 +32,7 @@ const COMMANDS = [
   'TYPE $', 'DEL $', 'UNLINK $', 'EXISTS $', 'TOUCH $', 'EXPIRE $ 100', 'PERSIST $', 'RENAME $ d', 'RENAMENX $ d', 'COPY $ d', 'MOVE $ 1', 'OBJECT ENCODING $',
 ]
 
-/** Commands to which Redis replies in no fixed order, or at random. */
+/** Commands whose Redis replies are unordered or random. */
 const OPEN_ORDER = /^(SMEMBERS|SINTER|SUNION|SDIFF|SPOP|SRANDMEMBER|ZRANDMEMBER \$ 5)/
 const RANDOM = /^(HRANDFIELD|ZRANDMEMBER \$$|SSCAN|SPOP \$ 0)/
 

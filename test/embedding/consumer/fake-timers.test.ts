@@ -1,4 +1,4 @@
-// A user's test with fake timers: the nodes keep the real ones, and keys expire by the fake date.
+// Simulates a user's test with fake timers. Nodes keep using real timers, while key expiry follows the fake date.
 import { createClient, startMesh, startNode } from 'hypercache-mesh'
 import { Redis } from 'ioredis'
 import { expect, test, vi } from 'vitest'
@@ -15,7 +15,7 @@ test('a mesh starts under fake timers, and its keys expire by the fake date', as
   await redis.quit()
 })
 
-test('the client keeps its timeouts and its polling under fake timers', async () => {
+test('client timeouts and polling still work under fake timers', async () => {
   vi.useFakeTimers()
   await using node = await startNode()
   const [first, second] = await Promise.all([1, 2].map(() => createClient({ seeds: [node.url] })))

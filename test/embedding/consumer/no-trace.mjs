@@ -1,4 +1,4 @@
-// A user's program, run with --expose-gc: it works a mesh hard, closes it, and looks for anything that is left.
+// A user application that exercises a mesh, closes it, and checks for leaked resources. Run with --expose-gc.
 import assert from 'node:assert/strict'
 import { createHook } from 'node:async_hooks'
 import { once } from 'node:events'
@@ -66,7 +66,7 @@ const before = processState()
 const logs = [await run(startNode), await run(startMesh)]
 await assert.rejects(startNode({ seeds: '127.0.0.1:1', startTimeoutMs: 50 }))
 await assert.rejects(startMesh({ port: handles[0].port, httpPort: handles[0].port }))
-// The clients need some turns to see that their connections are closed.
+// The clients need a few event loop iterations to notice that their connections are closed.
 for (let turn = 0; turn < 10; turn++) {
   await nextTurn()
   globalThis.gc()

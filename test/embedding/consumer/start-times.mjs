@@ -1,4 +1,4 @@
-// For the bench: prints how many milliseconds the import and the starts take in a fresh process.
+// Benchmark helper: prints the package import time and node startup times in a new process, in milliseconds.
 async function timed(start) {
   const startMs = performance.now()
   const started = await start()

@@ -1,9 +1,15 @@
-/** API [Adapter]: requests to the node that served the page. Paths are relative, so the page also works below a path of a proxy. */
+/**
+ * HTTP requests to the node that served the page. Paths are relative, so the page also works under a proxy's path
+ * prefix.
+ */
 import { rawOf, rawOfArray, repliesOf } from './bytes.js'
 
 const TOKEN_ITEM = 'hypercache-token'
 const ANSWER_MS = 15_000
-/** The node sends an overview each second. A frozen node or a cut cable closes no connection. */
+/**
+ * The node sends an overview every second. A timeout is needed because a frozen node or a network failure does not
+ * close the connection.
+ */
 const SILENCE_MS = 6000
 const ANSWER_BYTES_MAX = 4 * 2 ** 20
 
@@ -25,7 +31,7 @@ export function keepToken(token) {
   storage()?.setItem(TOKEN_ITEM, token)
 }
 
-/** Yields the answer in pieces of bytes. If the node refuses, the error has its `status`. */
+/** Yields the response body in chunks. On an HTTP error, throws an Error with its `status`. */
 async function* read(path, { body, token, headers, signal }) {
   const response = await fetch(path, {
     method: body ? 'POST' : 'GET',
@@ -33,7 +39,7 @@ async function* read(path, { body, token, headers, signal }) {
     headers: {
       ...headers,
       ...(body && { 'content-type': 'application/json' }),
-      // Also without a token: no page of another origin can send this header.
+      // Sent even without a token, as proof of origin: a cross-origin page cannot set this header.
       authorization: `Bearer ${rawOf(token || ownToken)}`,
     },
     cache: 'no-store',
@@ -67,7 +73,10 @@ async function readAll(path, options) {
 
 export const request = async (path, options) => JSON.parse(await (await readAll(path, options)).text())
 
-/** Runs commands over REST, so with the permissions of the user. Words are raw (bytes.js) or numbers. Error replies are values. */
+/**
+ * Runs commands over REST with the user's permissions. Arguments are raw strings (bytes.js) or numbers. Error replies
+ * are returned, not thrown.
+ */
 export async function runAll(database, commands) {
   const body = commands.map((words) => words.map((word) => btoa(word)))
   const headers = {
@@ -81,14 +90,17 @@ export async function runAll(database, commands) {
   return repliesOf(rawOfArray(new Uint8Array(bytes)))
 }
 
-/** Throws an error reply. */
+/** Runs one command, and throws if the reply is an error. */
 export async function run(database, ...words) {
   const [reply] = await runAll(database, [words])
   if (reply instanceof Error) throw reply
   return reply
 }
 
-/** Reads server-sent events until they end. EventSource would need the token in the URL, and hides why it has failed. */
+/**
+ * Reads server-sent events until the stream ends. EventSource would need the token in the URL and does not report why
+ * it failed.
+ */
 export async function followOverviews(controller, onOverview) {
   const watch = () => setTimeout(() => controller.abort(), SILENCE_MS)
   let timer = watch()

@@ -1,6 +1,6 @@
 /**
- * Bytes [Rule]: keys and values may have any bytes. In this page they are `raw`: a string with one character for each byte. People
- * see UTF-8 text where there is some, and else the escapes of redis-cli.
+ * Conversions for binary keys and values. The page holds them as `raw` strings, with one character per byte. They are
+ * displayed as text if they are valid UTF-8, and otherwise with redis-cli escapes.
  */
 const PIECE_BYTES = 8192
 const ESCAPES = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' }
@@ -16,7 +16,7 @@ export function rawOfArray(bytes) {
 
 export const rawOf = (text) => rawOfArray(new TextEncoder().encode(text))
 
-/** Undefined if the bytes are no UTF-8. `isCut`: the last character may be incomplete. */
+/** Returns undefined for invalid UTF-8. With `isTruncated`, the last character may be incomplete. */
 function textOf(raw, isCut) {
   const bytes = Uint8Array.from(raw, (byte) => byte.charCodeAt(0))
   try {
@@ -32,7 +32,10 @@ export function readable(raw, bytesMax = 200, isCut = raw.length > bytesMax) {
   return isCut ? `${text}…` : text
 }
 
-/** For a text field, which would change a carriage return. `parse` turns the text of the field into bytes again. */
+/**
+ * Prepares bytes for a text field, escaping what it would alter, such as carriage returns. `parse` converts the text
+ * back to bytes.
+ */
 export function editable(raw) {
   const text = textOf(raw, false)
   if (text !== undefined && !/[^\P{Cc}\n\t]/u.test(text)) return { text, parse: rawOf, isEscaped: false }
@@ -42,7 +45,7 @@ export function editable(raw) {
 export const withHexEscapes = (text) =>
   rawOf(text).replace(/\\x([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16)))
 
-/** The words of a line, with the quotes of redis-cli. Undefined if a quote is not closed. */
+/** Splits a line into arguments using redis-cli quoting. Returns undefined if a quote is not closed. */
 export function wordsOf(line) {
   const word = /[ \t]*(?:"((?:\\.|[^"\\])*)"|'((?:\\'|[^'])*)'|([^ \t"'][^ \t]*))(?=[ \t]|$)/sy
   const raw = rawOf(line.trim())
@@ -61,7 +64,7 @@ export function wordsOf(line) {
 /** A status reply, such as OK. */
 export class Status extends String {}
 
-/** The replies in RESP2. Errors are values. */
+/** Parses RESP2 replies. Errors are returned, not thrown. */
 export function repliesOf(raw) {
   let at = 0
   const next = () => {

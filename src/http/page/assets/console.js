@@ -1,4 +1,6 @@
-/** Console [Adapter]: runs commands and prints their replies as redis-cli does. Completion and help come from the command table. */
+/**
+ * The console view: runs commands and prints replies like redis-cli. Completion and help come from the command table.
+ */
 import { request, run, runAll } from './api.js'
 import { readable, Status, wordsOf } from './bytes.js'
 import { byId, make, onSubmit, setText } from './dom.js'
@@ -17,7 +19,7 @@ const CONFIRMED = {
 }
 
 const input = byId('line')
-/** Only in memory, because a line may have a password. */
+/** Kept only in memory, because a line may contain a password. */
 const history = []
 let place = 0
 let commands = []
@@ -42,7 +44,7 @@ function showHint() {
   setText(byId('hint'), text === '' ? start : command ? helpOf(command) : some)
 }
 
-/** False if there is nothing to complete: Tab must then leave the field. */
+/** Returns false if there is nothing to complete, in which case Tab must move the focus. */
 function complete() {
   const text = typed()
   const names = matchesOf(text).map(({ name }) => `${name} `)
@@ -59,7 +61,7 @@ function linesOf(reply) {
   if (reply instanceof Error) return [`(error) ${reply.message}`]
   if (reply instanceof Status) return [readable(reply)]
   if (typeof reply === 'string') {
-    // Such as the reply to INFO.
+    // Multi-line replies, such as INFO, are printed unquoted.
     const text = readable(reply.replaceAll('\r\n', '\n'), STRING_BYTES_MAX)
     return reply.includes('\n') ? text.split('\n') : [`"${text}"`]
   }
@@ -82,7 +84,7 @@ async function replyTo(words) {
     ]
   }
   if (name !== 'SELECT' || words.length !== 2) return runAll(database, [words])
-  // Each request over REST names its database.
+  // REST is stateless, so SELECT is emulated by sending the database with each request.
   await run(words[1], 'PING')
   database = Number(words[1])
   setText(byId('prompt'), `Command in database ${database}`)

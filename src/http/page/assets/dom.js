@@ -1,6 +1,6 @@
 /**
- * DOM [Adapter]: changes the document. Data becomes text, never HTML. Elements and texts that are still right stay untouched, so
- * that the focus, a selection and the position of a screen reader survive an update.
+ * DOM helpers. Data is always inserted as text, never as HTML. Unchanged elements are left untouched, so focus,
+ * selection and screen reader position survive an update.
  */
 import { sentence } from './format.js'
 
@@ -16,14 +16,14 @@ export function setText(element, text) {
   if (element.textContent !== text) element.textContent = text
 }
 
-/** Gives each element with `data-text="name"` the text of that name. */
+/** Sets the text of each element with `data-text="name"` to `texts[name]`. */
 export function fill(root, texts) {
   for (const element of [root, ...root.querySelectorAll('[data-text]')]) {
     if (element.dataset.text) setText(element, texts[element.dataset.text] ?? '')
   }
 }
 
-/** Keeps one child in `parent` for each item: a copy of a template, or what a function makes. Items have unique ids. */
+/** Reconciles the children of `parent` with `items` by unique id. `template` is a template id or a factory function. */
 export function showList(parent, template, items, show = fill) {
   const create =
     typeof template === 'function' ? template : () => byId(template).content.firstElementChild.cloneNode(true)
@@ -43,8 +43,8 @@ export const button = (text, onclick, properties) =>
 export const errorOf = ({ message }) => make('p', { className: 'error' }, sentence(message))
 
 /**
- * Shows rows in `parent`, or else the text `none`. `columns` has a function for each title, which returns a text or a list of buttons
- * `{ text, label, run }`. A title that ends in a space heads numbers.
+ * Renders `rows` as a table in `parent`, or `emptyText` if there are none. `columns` maps each title to a function that
+ * returns a string or a list of buttons `{ text, label, run }`. A trailing space in a title marks a numeric column.
  */
 export function showTable(parent, rows, columns, none) {
   const titles = Object.keys(columns)

@@ -1,4 +1,6 @@
-/** Drain [Adapter]: asks for a confirmation, then drains a node. An admin token that is typed here is sent once and not kept. */
+/**
+ * The confirmation dialog for draining a node. An admin token entered here is sent once and not stored.
+ */
 import { hasToken, request } from './api.js'
 import { byId, onSubmit, setText } from './dom.js'
 import { sentence, time } from './format.js'

@@ -1,4 +1,6 @@
-/** Edit [Adapter]: the dialog for every change of a key. It stays open, with the error, if the node refuses the change. */
+/**
+ * The dialog for all key edits. If the node refuses a change, it stays open and shows the error.
+ */
 import { editable } from './bytes.js'
 import { byId, make, onSubmit, setText } from './dom.js'
 import { sentence } from './format.js'
@@ -6,7 +8,7 @@ import { sentence } from './format.js'
 let submit
 let isPending = false
 
-/** `fields` has the present bytes for each label. `change` gets the new bytes, in the same order. */
+/** `fields` maps each label to its current bytes. `change` receives the new bytes in the same order. */
 export function openEditor({ title, text = '', fields = {}, action = 'Save', isDanger = false, change }) {
   const inputs = Object.entries(fields).map(([label, raw], at) => {
     const { text, parse, isEscaped } = editable(raw)

@@ -1,4 +1,6 @@
-/** Format [Rule]: numbers and times as short texts for people. */
+/**
+ * Human-readable formatting of numbers and times.
+ */
 export const NONE = '–'
 
 export const number = (value) => value.toLocaleString('en')
@@ -6,7 +8,7 @@ export const counted = (count, one, many = `${one}s`) => `${number(count)} ${cou
 export const percent = (part, whole) => `${Math.round((100 * part) / whole)} %`
 export const milliseconds = (ms) => `${number(Number(ms.toPrecision(2)))} ms`
 export const sentence = (text) => (text.endsWith('.') ? text : `${text}.`)
-/** An empty host is the one that was asked. */
+/** An empty host means the host that served the page. */
 export const hostnameOf = (host) => (host.includes(':') ? `[${host}]` : host || location.hostname)
 
 export function bytes(count) {
@@ -24,7 +26,7 @@ export function duration(seconds) {
   return `${Math.round(seconds / size)} ${unit}`
 }
 
-/** With the date unless it is today. */
+/** Includes the date unless it is today. */
 export function time(atMs) {
   const date = new Date(atMs)
   const isToday = date.toDateString() === new Date().toDateString()

@@ -1,4 +1,6 @@
-/** Key [Adapter]: shows one key: its facts, its value a page at a time, the groups of a stream, and its copy at each owner. */
+/**
+ * The key detail view: metadata, the paginated value, a stream's consumer groups, and the copy at each owner.
+ */
 import { request, run } from './api.js'
 import { pairsOf, readable } from './bytes.js'
 import { button, byId, errorOf, make, showTable } from './dom.js'
@@ -7,10 +9,10 @@ import { bytes, counted, duration, NONE, number, sentence, time } from './format
 import { TEXT_PAGE_BYTES, TYPES } from './types.js'
 
 const PAGE_ROWS_MAX = 25
-/** No command reads a part of an element. So a page has fewer rows if they are large, and none if one alone is too large. */
+/** Elements cannot be read partially, so a page has fewer rows if they are large, and none if a single one exceeds this. */
 const PAGE_BYTES = 2 ** 20
 const EDITED_BYTES_MAX = 65_536
-/** The name travels in the head of the request. */
+/** The key is sent in the URL, which counts toward the request head limit. */
 const QUERY_LENGTH_MAX = 12_000
 
 export const GROUP_COLUMNS = {
@@ -21,7 +23,7 @@ export const GROUP_COLUMNS = {
 }
 export const groupsOf = (reply) => reply.map((flat) => Object.fromEntries(pairsOf(flat)))
 
-/** `cursors`: where each page up to the present one begins. `onDeleted` follows the removal of the key. */
+/** `cursors` holds the start of each page up to the current one. `onDeleted` is called after the key is deleted. */
 export function showKey(database, key, { cursors = [], onDeleted, takesFocus = false } = {}) {
   const again = (others = cursors) => showKey(database, key, { cursors: others, onDeleted, takesFocus: true })
   const on = (command, ...words) => run(database, ...[command].flat(), key, ...words)
@@ -37,7 +39,7 @@ export function showKey(database, key, { cursors = [], onDeleted, takesFocus = f
   const view = { database, key, cursors, again, on, edit, onDeleted }
   // Each part appears when it arrives: the owners matter most when the value cannot be read.
   const parts = [describeValue, describeOwners].map((describe) => {
-    // A later key removes the placeholder, so a late answer changes nothing.
+    // Showing another key removes the placeholder, so a late response has no effect.
     const placeholder = make('p', { className: 'muted waiting' }, 'Loading…')
     describe(view)
       .catch((error) => [errorOf(error)])
@@ -51,7 +53,7 @@ export function showKey(database, key, { cursors = [], onDeleted, takesFocus = f
 
 async function describeValue(view) {
   const { key, on } = view
-  // An ACL user may lack MEMORY, and a large document cannot be counted.
+  // An ACL user may not be allowed MEMORY, and a large JSON document is too expensive to measure.
   const [name, ttl, usedBytes] = await Promise.all([
     on('TYPE'),
     on('TTL'),

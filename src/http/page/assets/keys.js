@@ -1,4 +1,7 @@
-/** Keys [Adapter]: searches keys with SCAN, and lists them grouped by prefix. Short steps with pauses leave the node to its clients. */
+/**
+ * The key browser: searches with SCAN and groups the results by prefix. Scans in small, throttled steps to limit the
+ * impact on clients.
+ */
 import { run } from './api.js'
 import { pairsOf, readable, withHexEscapes } from './bytes.js'
 import { button, byId, make, onSubmit, setText } from './dom.js'
@@ -7,17 +10,20 @@ import { showKey } from './key.js'
 import { TYPES } from './types.js'
 
 const SCAN_COUNT = 100
-/** A step that finds nothing makes the next one larger: a request costs the nodes more than the visit of a hundred keys. */
+/** COUNT grows after an empty result, because a request costs the nodes more than visiting a hundred keys. */
 const SCAN_COUNT_MAX = 1000
 const KEYS_PER_MS = 50
-/** Above this load the higher rate raises the p99 of clients by a third. test/bench/browsing.ts measures the lower one. */
+/**
+ * Above this load, the faster scan rate raises client p99 latency by a third. test/bench/browsing.ts measures the
+ * slower rate.
+ */
 const BUSY_OPS_PER_SECOND = 2000
 const BUSY_KEYS_PER_MS = 5
 const KEYS_PER_PAGE = 200
 const LISTED_MAX = 5000
 /** A cursor is a position between 0 and this number (src/commands/keys/walk-keys.ts). */
 const CURSORS = 2 ** 31
-/** The rule of src/mesh/management/key-sizes.ts. */
+/** Same rule as in src/mesh/management/key-sizes.ts. */
 const PREFIX = /^[^:]{0,63}:(?:[^:\d]{0,62}:)?/
 const GLOB = /[*?[]/
 
@@ -33,7 +39,7 @@ export function onShown() {
   if (search === undefined) find()
 }
 
-/** Shows the key in this view, from any other. */
+/** Switches to this view and shows the key. */
 export function openKey(database, key) {
   byId('database').value = database
   location.hash = 'keys'
@@ -55,7 +61,7 @@ async function find() {
   search = own
   byId('key-list').replaceChildren()
   scan(own)
-  // The text may also be the whole name of a key. That works even for a user who may not list keys.
+  // The text may also be an exact key name. That works even for a user who may not list keys.
   if (text === '' || (GLOB.test(text) && !(await run(database, 'EXISTS', text).catch(() => 0)))) return
   if (search === own) showKey(database, text, { onDeleted: find })
 }
@@ -89,13 +95,13 @@ async function scanOnce(own) {
     if (flat.length === 0) own.count = Math.min(count * 10, SCAN_COUNT_MAX)
     if (search === own) for (const [key, typeName] of pairsOf(flat)) list(own, key, typeName)
   } catch (error) {
-    // The names are very long.
+    // If very long key names made the response too large, retry with a smaller COUNT.
     if (!error.isTooLong || count === 1) throw error
     own.count = Math.ceil(count / 10)
   }
 }
 
-/** Inserts the child so that the children stay in the order of their names. */
+/** Inserts the child in natural sort order by name. */
 function insertSorted(parent, child, name) {
   child.sortName = name.slice(0, 200).replace(/\d+/g, (digits) => digits.padStart(16, '0'))
   parent.insertBefore(child, [...parent.children].find(({ sortName }) => sortName > child.sortName) ?? null)
@@ -129,7 +135,7 @@ function list(own, key, typeName) {
   const item = make('li', {}, name, make('span', { className: 'muted' }, TYPES[typeName]?.name ?? typeName))
   insertSorted(items, item, key)
   showCount()
-  // Several long groups would hide each other.
+  // Collapse long groups so that they do not push each other out of view.
   if (groups.size > 1 && items.children.length === 9 && keys.size <= KEYS_PER_PAGE)
     groups.get(prefix).open = false
 }

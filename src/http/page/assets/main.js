@@ -1,4 +1,7 @@
-/** Main [Adapter]: shows one view, and keeps the page connected. It is live, or asks for a token, or has lost its node and tries again. */
+/**
+ * Entry point of the web page. Switches between views and manages the connection, which is live, waiting for sign-in,
+ * or reconnecting.
+ */
 import { followOverviews, hasToken, keepToken } from './api.js'
 import * as consoleView from './console.js'
 import { byId, make, onSubmit, setText } from './dom.js'
@@ -12,7 +15,10 @@ import * as totals from './totals.js'
 const RETRY_MS = 1000
 const REFRESH_MS = 2000
 const TITLE = document.title
-/** By their name in the address. Only the visible view sends requests: once if it has `onShown`, again and again if it has `refresh`. */
+/**
+ * Keyed by URL fragment. Only the visible view sends requests: once if it has `onShown`, periodically if it has
+ * `refresh`.
+ */
 const VIEWS = { overview: totals, keys, top, 'slow-log': slowLog, console: consoleView }
 
 let connection
@@ -39,7 +45,7 @@ async function updateView(view) {
   if (round !== viewRound) return
   // A lost connection has a banner of its own.
   setText(byId('view-error'), error && byId('lost').hidden ? sentence(error.message) : '')
-  // A refusal would fill the ACL log.
+  // Repeating a denied request would flood the ACL log.
   const isRefused = error?.status === 403 || error?.message.startsWith('NOPERM')
   if (view.refresh && !isRefused) viewTimer = setTimeout(updateView, REFRESH_MS, view)
 }
@@ -53,7 +59,7 @@ function showViews() {
   if (isFirst) showView()
 }
 
-/** The user may not see the mesh, but perhaps some keys. */
+/** For a user who is denied the overview but may still have access to some keys. */
 function showWithoutOverview({ message }) {
   if (location.hash === '') location.hash = 'keys'
   showViews()

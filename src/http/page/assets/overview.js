@@ -1,4 +1,6 @@
-/** Overview [Adapter]: shows the totals, the nodes and the events of an Overview (src/mesh/management/reports.ts). */
+/**
+ * Renders the totals, nodes and events of an Overview (src/mesh/management/reports.ts).
+ */
 import { byId, fill, setText, showList } from './dom.js'
 import { confirmDrain } from './drain.js'
 import { bytes, counted, duration, hostnameOf, milliseconds, NONE, number, percent, time } from './format.js'
@@ -39,7 +41,7 @@ export function showOverview(overview) {
   )
 }
 
-/** A node keeps its colour while others come and go. */
+/** A node keeps its color as others join and leave. */
 function assignColors(nodes) {
   colors = new Map(nodes.map(({ id }) => [id, colors.get(id)]))
   for (const [index, { id }] of nodes.entries()) {

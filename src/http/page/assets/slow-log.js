@@ -1,4 +1,6 @@
-/** Slow log [Adapter]: shows the reply to SLOWLOG GET, which has the slow requests of all nodes. */
+/**
+ * The slow log view. SLOWLOG GET returns the slow requests of all nodes.
+ */
 import { run } from './api.js'
 import { readable } from './bytes.js'
 import { byId, showTable } from './dom.js'

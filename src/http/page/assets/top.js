@@ -1,4 +1,6 @@
-/** Top [Adapter]: shows the hot keys, the largest keys, the memory of each prefix, and the streams with their groups. */
+/**
+ * The top view: hot keys, largest keys, memory by prefix, and streams with their consumer groups.
+ */
 import { request, runAll } from './api.js'
 import { readable } from './bytes.js'
 import { byId, setText, showTable } from './dom.js'
@@ -12,7 +14,7 @@ const ROWS = 10
 const globOf = (raw) => `${raw.replace(/[*?[\\]/g, '\\$&')}*`
 const withId = (row) => ({ id: `${row.database} ${row.keyBytes} ${row.key}`, ...row })
 
-/** The report has only the beginning of a long name. A search finds the whole one. */
+/** The report truncates long key names, so those link to a prefix search. */
 function linkTo({ database, key, keyBytes }) {
   const text = (readable(key, 60) || '(empty name)') + (database === 0 ? '' : ` (database ${database})`)
   const run = () => {

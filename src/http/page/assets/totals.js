@@ -1,4 +1,6 @@
-/** Totals [Adapter]: shows the figures of the whole mesh, each with a chart of the last hour, which the nodes keep. */
+/**
+ * Renders mesh-wide stats, each with a chart of the one-hour history that the nodes keep.
+ */
 import { request } from './api.js'
 import { byId, fill, setText, showList } from './dom.js'
 import { bytes, counted, duration, milliseconds, NONE, number } from './format.js'
@@ -13,7 +15,7 @@ let overview
 export const sum = (items, name) => items.reduce((total, item) => total + item[name], 0)
 
 export async function refresh() {
-  // The last points may have lacked a node that was slow.
+  // Refetch the last points, which may have been missing a slow node's data.
   const sinceMs = points.at(-3)?.atMs ?? 0
   const latest = (await request(`cluster/history?sinceMs=${sinceMs}`)).points
   const fromMs = (latest.at(-1)?.atMs ?? 0) - HOUR_MS
@@ -21,7 +23,7 @@ export async function refresh() {
   if (overview !== undefined) showTotals(overview)
 }
 
-/** `of` gives the amount of a point of the history; NaN leaves a gap. */
+/** `of` extracts the charted value from a history point; NaN leaves a gap. */
 function totalsOf({ atMs, nodes, keys, opsPerSecond, replicationFactor }) {
   const all = nodes.flatMap(({ figures }) => figures ?? [])
   const owners = nodes.flatMap(({ figures, slotsOwned }) => (figures && slotsOwned > 0 ? figures : []))
@@ -67,7 +69,8 @@ function totalsOf({ atMs, nodes, keys, opsPerSecond, replicationFactor }) {
 
 export function showTotals(latest) {
   overview = latest
-  // The last point is not complete, so its counts would look like a fall. The charts are always full, also in the first hour.
+  // Skip the last point, which is incomplete and would look like a drop. Charts fill their width even in the first
+  // hour.
   const shown = points.slice(0, -1)
   const spanMs = shown.length > 1 ? shown.at(-1).atMs - shown[0].atMs : 0
   setText(

@@ -1,13 +1,13 @@
 /**
- * Types [Table]: for each type of value, how the page counts it, reads one page of it, and changes it. `on` runs a command on the key:
- * `on('HDEL', field)`. A page has `rows` of raw cells, and `next`, the cursor of the following page.
+ * Defines how the page measures, paginates and edits each value type. `on` runs a command on the key, as in `on('HDEL',
+ * field)`. A page has `rows` of raw cells and `next`, the cursor of the following page.
  */
 import { pairsOf } from './bytes.js'
 
 export const TEXT_PAGE_BYTES = 4096
 const CHANGED = 'the key was modified concurrently: close this dialog and reload the key'
 
-/** No command changes an element of a list only if it is still the one that the page shows. */
+/** Compare-and-set for a list element, which no command provides. */
 const IN_LIST = `if redis.call('LINDEX', KEYS[1], ARGV[1]) ~= ARGV[2] then return false end
 redis.call('LSET', KEYS[1], ARGV[1], ARGV[3])
 return ARGV[4] and redis.call('LREM', KEYS[1], 1, ARGV[3]) or 1`
@@ -29,7 +29,7 @@ const ranged = (read) => async (on, cursor, size, count) => {
   }
 }
 
-/** Types with `text` are one text. The others have `columns`, and an edit changes the second one. */
+/** Types with `text` are shown as a single string. The others have `columns`, of which the second is editable. */
 export const TYPES = {
   string: {
     unit: ['byte'],
@@ -86,7 +86,7 @@ export const TYPES = {
     unit: ['entry', 'entries'],
     count: (on) => on('XLEN'),
     columns: ['Id', 'Fields'],
-    // The newest entries come first: they are what people look for in a log.
+    // Newest entries first, since those are usually the ones of interest.
     read: async (on, cursor, size) => {
       const entries = await on('XREVRANGE', cursor ?? '+', '-', 'COUNT', size + 1)
       const textOf = (flat) =>
